@@ -1,4 +1,15 @@
-//! The limits of schemas and payloads. docs/schema-registry.md lists them.
+//! The limits of schemas and payloads.
+//!
+//! The formats add their own:
+//!
+//! - Avro: a name has up to 1,024 bytes, and a decoded record 1,048,576 values that take no bytes.
+//! - Protobuf: a schema with its imports has up to 31 nested messages and 300,000 tokens, and a decoded record
+//!   2,097,152 values.
+//! - JSON Schema: a schema has up to 50,000 subschemas, and a pattern 4,096 bytes. Validation takes up to 32 steps per
+//!   byte, plus 100,000 per record. A step applies one subschema to one value. A pattern is charged its worst case if
+//!   it is not ASCII, or has flags, lookbehind or backreferences.
+//!
+//! [`PARSED_BYTES_MAX`] is about 15,000 Protobuf declarations or 350 patterns.
 
 use crate::{Error, Import};
 

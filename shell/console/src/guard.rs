@@ -1,4 +1,8 @@
 //! Rejects requests from hosts that the console does not serve, through DNS rebinding, and from other web sites.
+//!
+//! A request is local if it comes from `127.0.0.1` or `::1`, its `Host` is `localhost` or a loopback address, and it
+//! has no `Forwarded`, `X-Forwarded-For`, `X-Forwarded-Host` or `X-Real-IP` header. A browser on the broker's host that
+//! uses the host's name is therefore remote, and an SSH tunnel is local.
 
 use crate::error::ApiError;
 use crate::options::{Access, Options};

@@ -4,6 +4,21 @@
 //! allowed only from the console's machine, and escape what is denied to their own. The console's address can differ for
 //! each broker, so a user is served only if no address has more rights than theirs. A local user gains nothing: any Kafka
 //! client on this machine connects from the same addresses as the console.
+//!
+//! The browser's address is compared with the ACLs of the user, or `User:ANONYMOUS` without sign-in, and of `User:*`.
+//! All requests are refused if a DENY covers that address, or if an ALLOW exists only for other addresses. If the
+//! address is unknown, any of those ACLs that names a host causes a refusal. It is unknown behind a proxy that is not
+//! in `vltava.console.proxies`, if `X-Real-IP` contradicts `X-Forwarded-For`, and for an HTTP/1.0 request without
+//! `X-Forwarded-For`, which nginx sends by default.
+//!
+//! Super users, and all users of a cluster without an authorizer, are served. An operation that passes must still be
+//! allowed from the console's address. A broker's console uses its own metadata, so the user needs no permission for
+//! the check, and no setting turns it off. `vltava console` lists the ACLs, and reuses that list for a second.
+//!
+//! An ACL that is created after sign-in refuses the next request. Within about a second, streams and exports end, and
+//! the user's remotely started jobs are told to stop. While the broker has not loaded the metadata, is fenced, or knows
+//! no active controller, remote users other than super users get status 503. Their streams end, and their jobs
+//! continue.
 
 use crate::call::Call;
 use crate::error::{ApiError, Doing};

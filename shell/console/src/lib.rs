@@ -2,6 +2,8 @@
 //!
 //! It is a Kafka client that acts as the signed-in user, so the cluster's ACLs, quotas and audit log apply to it. The
 //! guards and the assets run on the HTTP server's thread. The API has its own thread, which starts with its first request.
+//!
+#![cfg_attr(doc, doc = include_str!("../API.md"))]
 
 mod api;
 mod assets;

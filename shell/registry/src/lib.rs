@@ -2,6 +2,8 @@
 //!
 //! `catalog` is the state, and `api` decides each request on a snapshot of it: a response, and the records that must be
 //! stored first. `store` reads and writes the topic as a Kafka client, on a thread that starts with the first request.
+//!
+#![cfg_attr(doc, doc = include_str!("../API.md"))]
 
 mod access;
 mod api;

@@ -1,6 +1,9 @@
 //! Divides the registry's pool of the memory budget among the catalog, the parsed schemas and the bodies in transfer.
 //!
 //! The catalog is always charged in full, so a topic of any size loads. Only additions are refused.
+//!
+//! Beyond the pool, the subjects that hold the most get status 503 for new versions. The shards of a broker share a
+//! quarter of the pool for parsed schemas.
 
 use crate::Catalog;
 use crate::api::ApiError;

@@ -1,4 +1,7 @@
 //! Mounts the web console on the HTTP port of `vltava serve`.
+//!
+//! The console connects to the advertised addresses of `vltava.console.listener.name`. It reaches its own broker
+//! directly if that advertises another port than it binds.
 
 use operations::schemas::{Request, Response};
 use registry::front::Front;

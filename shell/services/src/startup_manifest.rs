@@ -1,6 +1,11 @@
 //! Applies the manifest of `vltava serve --apply`, and keeps the broker from being ready until then.
 //!
 //! Brokers do not coordinate: each plans again until nothing is left, which also resolves a race with another.
+//!
+//! A broker acts as its inter-broker principal, and keeps retrying, for example until there are enough brokers for a
+//! replication factor. It skips what `vltava apply` would refuse, other than the risk `exposure`, together with the
+//! changes that depend on it. New topics get a skipped default of retention as their own setting. ACLs that would lock
+//! out the nodes keep the broker from being ready.
 
 use manifest::{Allowance, Caller, Cluster, Manifest, Options, Risk};
 use operations::error::OperationError;

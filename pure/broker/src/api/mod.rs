@@ -5,6 +5,16 @@
 //!
 //! The keys from 10000 on are Vltava's own. ApiVersions lists only those from 10011 on, and only on request
 //! (`wire::own_apis`).
+//!
+//! Besides the versions of Kafka 4.4, the broker serves these, which Kafka 4 removed (KIP-896): CreateTopics and
+//! OffsetForLeaderEpoch 0 and 1; OffsetCommit 1; and version 0 of ListOffsets, DeleteTopics, DescribeConfigs,
+//! DescribeLogDirs, AlterReplicaLogDirs, WriteTxnMarkers and the APIs for ACLs and delegation tokens. It converts such
+//! a request before it forwards it, so the controller may run Kafka 4. Unlike in Kafka 3.9, DescribeConfigs 0 says
+//! which values are defaults, and only the leader responds to ListOffsets 0.
+//!
+//! Produce 0 to 2 get `UNSUPPORTED_VERSION` and Fetch 0 to 3 close the connection, because they need message formats v0
+//! and v1. OffsetCommit 0 and OffsetFetch 0 keep offsets in ZooKeeper, and get `UNSUPPORTED_VERSION` as in Kafka 3.9
+//! with KRaft.
 
 mod acls;
 mod add_offsets_to_txn;

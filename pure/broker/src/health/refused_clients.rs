@@ -1,5 +1,8 @@
 //! Tracks clients whose requests are refused for their API key or version. Many of them retry silently, or report nothing
 //! but a closed connection.
+//!
+//! A warning ends ten minutes after the client's last such request. Each shard keeps 32 warnings, at most 8 of them for
+//! one address, and names one further client every 10 s. On a SASL listener, only authenticated clients are named.
 
 use crate::interface::metrics::HealthIssue;
 use crate::requests::unsupported::Unsupported;

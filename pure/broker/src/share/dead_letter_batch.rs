@@ -1,4 +1,19 @@
 //! Builds a batch of dead letters in Kafka's format (KIP-1191), with one more header for the source topic's id.
+//!
+//! A letter goes to the partition with the source's number, modulo the number of partitions, and its timestamp is the
+//! time of the write. It has these text headers:
+//!
+//! | Header | Value |
+//! |---|---|
+//! | `__dlq.errors.topic`, `__dlq.errors.partition`, `__dlq.errors.offset` | The source record |
+//! | `__dlq.errors.group` | The share group |
+//! | `__dlq.errors.delivery.count` | The number of deliveries |
+//! | `__dlq.errors.message` | `Offset rejected by client.` or `Offset delivery count exceeded the threshold.` |
+//! | `__vltava.dlq.topic.id` | The id of the source topic, which tells it from a later topic of the same name |
+//!
+//! A copy also has the record's key and value, and the record's own headers before those above. It has none of them if
+//! the record has been deleted or its transaction aborted, or if it would exceed the topic's `max.message.bytes` even
+//! with the record's compression. The copy of a transactional record waits until the last stable offset has passed it.
 
 use super::partition::Cause;
 use bytes::Bytes;

@@ -2,6 +2,9 @@
 //!
 //! A record stays in the state "archiving" until its dead letter is committed. Every failure is retried, also one that
 //! needs an operator, so a dead letter may be written twice but is never lost.
+//!
+//! After a leader change, the first fetch resumes the work. The broker writes with its own permissions, which is why
+//! the topic must opt in, have the configured prefix, and not start with `__`.
 
 use super::dead_letter_batch::{DeadLetterBatch, Letter, Source};
 use super::fetch::is_aborted;

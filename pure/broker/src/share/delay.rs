@@ -3,6 +3,10 @@
 //! Producers choose CreateTime timestamps, so an old one would make a record early and a future one would block the partition.
 //! The delay therefore counts from when this leader saw the high watermark pass the record. Waiting records are not in flight,
 //! and are not read. The backlog from before the first sample can be due sooner, if it has LogAppendTime timestamps.
+//!
+//! A record is due less than 1 % late, and a transactional one counts from its write, not its commit. Waiting records
+//! count as lag, and take at most 4 KiB per partition. A LogAppendTime backlog waits up to 5 s longer than its delay,
+//! because the brokers' clocks may differ by as much.
 
 use crate::interface::clock::{Clock, TOLERANCE_MS};
 use metadata::Refused;

@@ -7,6 +7,17 @@
 //! Two other modules hold the durable state. `coordinator::group::share` keeps the members, their assignments and which
 //! partitions have state in `__consumer_offsets`. `coordinator::share_state` keeps each partition's start offset and
 //! delivery states in `__share_group_state`.
+//!
+//! A shard holds up to 64 MiB of this state, and a partition takes about 3 KiB. Beyond that no new records are
+//! delivered, and the broker reports `share_memory`. Changes of group configs apply at once, except to locks and
+//! back-offs that have begun. Unlike in Kafka:
+//!
+//! - Completed records behind the locks of a member that no longer fetches the partition do not count towards
+//!   `share.partition.max.record.locks`, so those locks cannot stall it.
+//! - Transaction markers are skipped instead of locked.
+//! - A fetch that exceeds its quota sends its records, and the next request waits. Kafka locks them without sending.
+//! - If `by_duration` finds no record, the group starts at the end. Kafka's fetch fails until there is one.
+//! - An acknowledgement whose state cannot be stored fails, and the write is retried. Kafka rolls it back.
 
 mod dead_letter_batch;
 mod dead_letters;

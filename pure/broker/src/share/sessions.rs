@@ -2,6 +2,9 @@
 //!
 //! A session lives on the shard of the connection that opened it, and ends with that connection. Most requests therefore
 //! find it without a message to another shard.
+//!
+//! Sessions are limited by `group.share.max.share.sessions`, the `sessions` pool of the memory budget, and 32 MiB per
+//! shard. Beyond that, clients get `SHARE_SESSION_LIMIT_REACHED` and retry.
 
 use crate::interface::ConnId;
 use crate::interface::share::{Member, SessionId, SessionUpdate, SessionView};

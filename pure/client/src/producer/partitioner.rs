@@ -54,6 +54,10 @@ impl Partitioning {
 impl ProducerOptions {
     /// `partitioner.rack.aware=true` with this `client.rack` (KIP-1123): records that may go to any partition prefer those
     /// with a leader in the rack. It wraps `partitioning`, so set that and `ignores_keys` first.
+    ///
+    /// That covers records without a key, and all records with `partitioner.ignore.keys=true`. If no available
+    /// partition has its leader in the rack, all are used. It does not affect round-robin partitioning, or a partition
+    /// that a custom partitioner returns.
     #[must_use]
     pub fn prefer_rack(self, rack: impl Into<Text>) -> ProducerOptions {
         let (custom, ignores_keys) = match &self.partitioning {

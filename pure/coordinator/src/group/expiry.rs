@@ -1,4 +1,8 @@
 //! Expires offsets after their retention time (KIP-211), and deletes groups without offsets or members.
+//!
+//! An offset does not expire while a member subscribes to its topic. In a classic group, the period starts when the
+//! last member leaves. It starts at the last commit for manually assigned partitions, for topics that the group no
+//! longer subscribes to, and in all groups that use the consumer protocol.
 
 use super::state::{Group, State};
 use super::{GroupType, Groups, Step, Timer};

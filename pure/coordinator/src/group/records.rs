@@ -1,4 +1,8 @@
 //! Encodes `__consumer_offsets` records in the versions that Kafka writes, and decodes all that it reads.
+//!
+//! A committed offset's value has version 4 from `metadata.version` 4.1-IV0, and version 3 below that or on a broker
+//! with `zookeeper.connect`. Version 4 has a field for the topic id, so that an offset does not apply to a recreated
+//! topic. In version 3, the id's 16 bytes are appended, which Kafka and Burrow ignore.
 
 use super::command::Generation;
 use super::modern::RecordType;

@@ -3,6 +3,17 @@
 //! A member learns of a change only in a heartbeat response, so the interval determines how long a rebalance takes.
 //! Responses are never delayed: the Java client polls in a busy loop once a heartbeat is outstanding for longer than
 //! its interval, librdkafka times out, and a commit on the same connection would have to wait behind it.
+//!
+//! A response can be lost, so a consumer group repeats an assignment until the member acknowledges it, and does not
+//! fence a member that retries a heartbeat with its previous epoch. With the default interval of 5000 ms, members are
+//! given:
+//!
+//! | Member | Interval |
+//! |---|---|
+//! | Waiting for partitions | 200 ms in a consumer group, 50 ms in others, growing to a tenth of the time waited |
+//! | Waiting for the next target assignment | Until that is due |
+//! | Stable, in a consumer or streams group | 1250 ms, or beyond 250 members 5 ms per member, up to 5000 ms |
+//! | Stable, in a share group | 5000 ms |
 
 use super::Step;
 use types::Timestamp;

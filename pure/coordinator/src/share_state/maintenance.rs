@@ -1,5 +1,7 @@
 //! Keeps the log short: deletes the state of deleted topics, rewrites old snapshots, and finds the offset before which
 //! all records are redundant.
+//!
+//! This runs every five minutes, so the topic needs no retention.
 
 use super::entry::Entry;
 use super::records::{self, Snapshot};

@@ -21,6 +21,14 @@ const EXIT_REFUSED: i32 = 7;
 ///
 /// A manifest declares topics, ACLs, quotas, users, schemas and cluster defaults; `vltava export` prints one. Nothing is
 /// deleted without --prune, and nothing changes if any change is refused. After an interruption, run it again.
+///
+/// In a manifest, names are always text, even `no` or `010`. In an ACL, a trailing `*` makes a prefix, unless you write
+/// `{exact: NAME}`. Anchors, `<<` and several documents work, and top-level keys that start with `x-` are ignored.
+/// Internal topics, replication throttles, sensitive settings, and the settings of groups and of single brokers are not
+/// managed.
+///
+/// Fewer partitions, an incompatible schema and a denial that can match nothing are always refused. So is another
+/// replication factor: run `vltava topic set-replication-factor` first.
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
   echo 'topics: {canals: {partitions: 3}}' | vltava apply -
@@ -53,6 +61,10 @@ pub struct Diff {
 /// Print the cluster's resources as a YAML manifest.
 ///
 /// It contains no records, group offsets, passwords or internal topics. To export records, use `vltava consume`.
+///
+/// Each schema has its id and version, which `apply` preserves. Remove both to let the registry choose. Soft-deleted
+/// versions are not exported. Without --partial, the command fails if the manifest would lack a sensitive setting, a
+/// subject with metadata or rules, or resources that ACLs hide.
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
   vltava export > cluster.yaml
@@ -78,10 +90,35 @@ struct Input {
     file: Vec<PathBuf>,
     /// Delete undeclared defaults, topics, config (of declared topics), users, acls, quotas or schemas. NAME may end in `*`,
     /// and is the principal for acls; may be repeated
+    ///
+    /// The section must be present in the manifest, and every file must end with the line `...`, which shows that it is
+    /// not truncated.
     #[arg(long, value_name = "SECTION[:NAME]")]
     prune: Vec<Selector>,
     /// Accept a risk: delete, data-loss, repartition, durability, unprotect, exposure, lockout or import. NAME may end in
     /// `*`, and is required for delete; may be repeated
+    ///
+    /// delete: deleting a topic, user or subject.
+    ///
+    /// data-loss: a lower retention or compaction lag, or a new cleanup policy, also through a default; disabling
+    /// tiering.
+    ///
+    /// repartition: more partitions, which moves keys.
+    ///
+    /// durability: a lower min.insync.replicas, unclean elections, rarer flushes, no backup, or a shorter deletion
+    /// grace.
+    ///
+    /// unprotect: turning off deletion protection, also that of internal topics.
+    ///
+    /// exposure: allowing `User:*` or `User:ANONYMOUS`, removing a denial, or removing a resource's last ACL under
+    /// allow.everyone.if.no.acl.found.
+    ///
+    /// lockout: removing permissions or changing credentials that the caller or the nodes need.
+    ///
+    /// import: adding a version with an id to an existing subject, which skips the compatibility check.
+    ///
+    /// A removed setting counts as the worst value, because each broker then uses its own. Apache Kafka hides
+    /// super.users and allow.everyone.if.no.acl.found, so there lockout and exposure can be false alarms.
     #[arg(long, value_name = "RISK[:NAME]")]
     allow: Vec<Allowance>,
 }

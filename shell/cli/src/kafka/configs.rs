@@ -1,4 +1,6 @@
 //! `kafka-configs`: describes and alters dynamic configuration.
+//!
+//! Unlike in Kafka's tool, both SCRAM mechanisms can be set in one command, and brackets inside a value are kept.
 
 use super::clients;
 use crate::commands::config::sources;

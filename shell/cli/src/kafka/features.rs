@@ -1,4 +1,7 @@
 //! `kafka-features`: describes and updates feature levels.
+//!
+//! Unlike in Kafka's tool, `--release-version` skips, with a warning, the features that the cluster does not support.
+//! It also knows the levels of Kafka 4.4.
 
 use super::releases::{self, METADATA_VERSION, default_levels, feature_level, metadata_version, release_level};
 use std::collections::BTreeMap;

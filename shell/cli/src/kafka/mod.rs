@@ -1,5 +1,8 @@
 //! Kafka's command-line tools, with their options and output, so that existing scripts keep working. Each runs as
 //! `vltava kafka-topics ..`, or through a link of that name, with or without `.sh`.
+//!
+//! `kafka-run-class kafka.tools.GetOffsetShell` runs `kafka-get-offsets`. Unlike in Kafka's tools, control characters
+//! in names are escaped, lists in hash order are sorted, and deprecated options print no notice.
 
 mod acls;
 mod clients;

@@ -1,5 +1,17 @@
 //! kafka-storage. `format` stores what a new cluster starts with. The node writes `meta.properties` on its first start,
 //! after the checks that keep a replaced disk from voting with an empty log.
+//!
+//! `format` writes `.vltava_bootstrap.properties`, with mode 0600, to each log directory. Until the node's first start,
+//! Apache Kafka cannot use the directory, and `format` without `--ignore-formatted` replaces the earlier choice.
+//! `format` and `info` need only the node's id, roles, listeners, quorum and directories. Any other problem, such as a
+//! key store that does not exist yet, is a warning.
+//!
+//! `--add-scram` stores only salted keys, and `@FILE` reads arguments from a file, one per line. The directory ids of
+//! `--initial-controllers` are not used: each node generates its own. `--feature` takes `metadata.version`,
+//! `transaction.version`, `eligible.leader.replicas.version`, `group.version`, `share.version` and `streams.version`.
+//!
+//! A directory that Kafka's own tool formatted, and that Kafka never started on, keeps its cluster id, voters and
+//! users. It starts at Vltava's feature levels, whatever `--release-version` was.
 
 use super::releases::{self, LATEST, METADATA_VERSION, default_levels, feature_level, metadata_version, release_level};
 use server::config::{BOOTSTRAP_FILE, Config, Options, StorageConfig, hash_scram_users, stands_for_variables};

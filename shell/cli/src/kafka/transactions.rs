@@ -1,4 +1,6 @@
 //! `kafka-transactions`: lists, describes and aborts transactions.
+//!
+//! Unlike in Kafka's tool, `abort` refuses a producer that has no open transaction in the partition.
 
 use crate::commands::transaction::{Hanging, age_ms, hanging_among, producers};
 use terminal::error::{CliError, all_done};

@@ -24,6 +24,9 @@ impl Consumer {
     /// Marks the record at `offset` and all before it as processed. The next commit includes them. An offset that was not
     /// returned since the partition's assignment or last seek has no effect.
     ///
+    /// Stored offsets are committed in the background every `auto.commit.interval.ms`, before a revocation, and by
+    /// `close`. A record that is not stored by its revocation goes to the partition's new owner again.
+    ///
     /// # Errors
     /// [`Error::NotAssigned`] after a revocation, and [`Error::BadOption`] unless offsets are
     /// [stored manually](crate::ConsumerConfig::store_offsets_manually).

@@ -43,6 +43,14 @@ const CLOSE_TIMEOUT: Duration = Duration::from_secs(30);
 /// `enable.auto.commit=false` and call [`Consumer::commit_sync`] or [`Consumer::commit`].
 ///
 /// A consumer that is not polled for `max.poll.interval.ms` leaves its group, and rejoins on the next poll.
+///
+/// Offset resets and failing brokers are logged as `tracing` warnings.
+///
+/// With `group.protocol=consumer` (KIP-848), the broker must have `group.version=1`, or polls fail with
+/// `UNSUPPORTED_VERSION`. The broker then evaluates subscription patterns, and setting `partition.assignment.strategy`,
+/// `session.timeout.ms` or `heartbeat.interval.ms` is an error. Commits, listeners, transactions and static membership
+/// work as with the classic protocol, except that a second member with an active `group.instance.id` is rejected
+/// instead of replacing the first.
 #[derive(Debug)]
 pub struct Consumer {
     shared: Shared<ConsumerState>,

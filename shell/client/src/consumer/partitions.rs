@@ -45,6 +45,15 @@ impl Consumer {
     /// Offsets are committed in the background. If a stream is dropped before its end, its partition is returned again, from
     /// the first record that was not processed. To stop reading a partition, [`pause`](Consumer::pause) it instead.
     ///
+    /// Delivery is at least once: after a revocation, the new owner may begin a record that the old task is still
+    /// processing. Store offsets manually if a task reads ahead, as `buffered` and `chunks` do.
+    ///
+    /// A slow partition does not count towards `max.poll.interval.ms`. It delays no other if `fetch.max.bytes` holds
+    /// one batch of each partition with a backlog. Otherwise the partitions take turns of up to 5 s, slow ones fetch a
+    /// batch repeatedly, and a warning says so. Together, the streams buffer up to about twice that limit.
+    ///
+    /// `examples/concurrent.rs` runs a task for each partition.
+    ///
     /// # Errors
     /// The same as [`Consumer::poll`].
     pub async fn next_partition(&self) -> Result<PartitionStream, Error> {

@@ -110,6 +110,50 @@ impl<O: Kind> Config<O> {
     /// Like [`from_map`](Self::from_map), with the option names and defaults of librdkafka and rust-rdkafka. Keys stay in
     /// their partitions, and consumers read only committed records.
     ///
+    /// These defaults differ from those of `from_map`:
+    ///
+    /// | Option | Here | `from_map` |
+    /// |---|---|---|
+    /// | `partitioner` | `consistent_random` (CRC-32) | murmur2 |
+    /// | `isolation.level` | `read_committed` | `read_uncommitted` |
+    /// | `enable.idempotence` | `false`, unless the producer is transactional | `true` |
+    /// | `partition.assignment.strategy` | `range,roundrobin` | `range,cooperative-sticky` |
+    /// | A consumer's `allow.auto.create.topics` | `false` | `true` |
+    /// | `client.id`, which quotas may name | `rdkafka` | `vltava` |
+    ///
+    /// `partitioner` takes all of librdkafka's values. Options that librdkafka lacks, such as `max.poll.records`, work
+    /// too. These differences from librdkafka 2.16 remain:
+    ///
+    /// - Each of its options is accepted at its default value, which has no effect if there is no equivalent. Any other
+    ///   value of a consumer option is an error in a producer.
+    /// - Buffers and batches are limited in bytes, so `queue.buffering.max.messages`, `batch.num.messages` and
+    ///   `queued.min.messages` have no equivalent. `queued.max.messages.kbytes` caps `fetch.max.bytes`.
+    /// - `socket.timeout.ms` and `request.timeout.ms` are one limit, and so are `topic.metadata.refresh.interval.ms`
+    ///   and `metadata.max.age.ms`. If you change both, the lower value applies.
+    /// - `check.crcs` and `socket.keepalive.enable` default to `true`, `batch.size` to 16384 and `max.in.flight` to 5.
+    ///   Records without a key change their partition after each batch.
+    /// - Certificate and key files are read once. Kerberos uses `sasl.kerberos.keytab` and `sasl.kerberos.principal`
+    ///   without running `kinit`.
+    ///
+    /// The calls of rust-rdkafka have these equivalents:
+    ///
+    /// | rust-rdkafka | This crate |
+    /// |---|---|
+    /// | `FutureProducer::send` | `Producer::send`, then await the delivery |
+    /// | `FutureProducer::send_result` | `Producer::try_send` |
+    /// | `BaseProducer`, `BaseConsumer` | `blocking::Producer`, `blocking::Consumer` |
+    /// | `StreamConsumer::stream`, `recv` | `Consumer::stream`, `poll` |
+    /// | A task per message, with your own offset tracking | `Consumer::process` |
+    /// | `KafkaError::PartitionEOF` | `ConsumerRecords::partition_ends`, or `Consumer::next_partition_end` |
+    /// | `store_offset_from_message` | `store_offset(&partition, record.offset)` |
+    /// | `commit_consumer_state` | `commit_sync` |
+    /// | `split_partition_queue` | `next_partition` |
+    /// | `pre_rebalance`, `post_rebalance` | `RebalanceListener` |
+    /// | The `stats` callback | `metrics`, and `broker_stats` for each broker |
+    /// | The `log` callback, `debug` | `tracing` events under `vltava_client` |
+    ///
+    /// The debug level of those events has connections, rebalances and commits.
+    ///
     /// # Errors
     /// [`Error::BadOption`] also for an option that has no equivalent, unless it has its default value.
     pub fn from_librdkafka<K: AsRef<str>, V: AsRef<str>>(

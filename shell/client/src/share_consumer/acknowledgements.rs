@@ -43,6 +43,9 @@ impl ShareConsumer {
     /// A partition fails with `INVALID_RECORD_STATE` if a lock had expired, with `NOT_LEADER_OR_FOLLOWER` after a
     /// leader change, and with `SHARE_SESSION_NOT_FOUND` after a lost connection. Its records are then delivered again.
     ///
+    /// `INVALID_RECORD_STATE` also means that the group has disabled renewal. After [`Error::Disconnected`], the
+    /// acknowledgements may have taken effect. The consumer remains usable after each of these errors.
+    ///
     /// # Errors
     /// [`Error::TimedOut`] after `default.api.timeout.ms`. The acknowledgements may still take effect.
     pub async fn commit_sync(&self) -> Result<CommitResults, Error> {

@@ -30,6 +30,21 @@ const CLOSE_TIMEOUT: Duration = Duration::from_secs(30);
 ///
 /// By default, the next [`poll`](Self::poll) or [`commit_sync`](Self::commit_sync) accepts the records of the previous
 /// poll. With `share.acknowledgement.mode=explicit`, call [`acknowledge`](Self::acknowledge) for each record instead.
+///
+/// There are no pattern subscriptions, manual assignments or seeks. Consumer options that cannot apply are errors, such
+/// as `auto.offset.reset`, `isolation.level`, `enable.auto.commit` and `group.instance.id`. A consumer that does not
+/// poll for `max.poll.interval.ms` leaves the group, and rejoins on the next poll. The records that it has polled stay
+/// locked, so a job may take longer than that.
+///
+/// The consumer fetches only during a poll, and only when it holds no records, so an acknowledgement never waits behind
+/// a fetch. With `share.acquire.mode=batch_optimized`, a fetch can still lock more records than one poll returns. The
+/// consumer renews their locks in the background, and releases them if it is not polled for `max.poll.interval.ms`. If
+/// their locks are lost anyway, it discards them, logs a warning and counts them in `metrics().locks_lost`. It releases
+/// a batch that it cannot decode.
+///
+/// Every release uses up a delivery attempt, even for a record that no poll returned, so short-lived consumers should
+/// use `record_limit`. That mode and the renewal of locks need version 2 of the share requests, and fail with
+/// `UNSUPPORTED_VERSION` on older brokers.
 #[derive(Debug)]
 pub struct ShareConsumer {
     shared: Shared<ShareState>,

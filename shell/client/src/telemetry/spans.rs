@@ -64,6 +64,16 @@ impl ProcessSpan {
 
 /// Starts a consumer span as a child of the span that sent the record, and returns its context. The span ends when the
 /// last clone of that is dropped.
+///
+/// The client starts two kinds of span by itself:
+///
+/// - `send TOPIC` lasts until a record is acknowledged or fails. Its parent is the current span, or else the one in the
+///   record's headers. Those headers are replaced, and their span is linked.
+/// - `process TOPIC` covers one attempt of a handler of `Consumer::process`. Its parent is the record's `send` span.
+///
+/// Attributes follow the messaging semantic conventions: topic, partition, offset, group and `error.type`. Keys and
+/// values are not recorded, but a handler's error message is. With the layer of `tracing-opentelemetry` 0.34, `tracing`
+/// spans become parents and children of these spans.
 #[must_use]
 pub fn start_process_span(
     group: Option<&str>,

@@ -1,4 +1,7 @@
 //! Limits failed sign-ins for each user and client address. The brokers cannot, since all attempts come from the console's address.
+//!
+//! After ten failures in a minute, that user must wait at that address for the minute to end. After 200, all users at
+//! the address must.
 
 use std::collections::BTreeMap;
 use std::hash::{BuildHasher, RandomState};

@@ -2,6 +2,9 @@
 //!
 //! A request needs two secrets. The cookie is out of reach of scripts. The token, which pages send in a header, stops
 //! cross-site requests, and servers on other ports of the same host, which browsers send the cookie to.
+//!
+//! A session keeps its password in memory, and authenticates again every minute, so changing the password or deleting
+//! the user ends it.
 
 mod attempts;
 mod denials;

@@ -20,19 +20,44 @@ const WARNINGS_MAX: u64 = 10;
 #[command(next_help_heading = "Schemas")]
 pub struct DecodeOptions {
     /// Print keys and values that have a schema id as JSON
+    ///
+    /// The id may be in their prefix or in a header, and others are printed unchanged. --decode=value leaves keys
+    /// alone, which helps when binary keys, such as large integers, start like a schema id. %K, %S and %R are the size
+    /// of the JSON. With --json, it is nested in the line, key_schema_id and value_schema_id have the id or GUID, and
+    /// key_message and value_message the Protobuf message type.
+    ///
+    /// An Avro union is the value of its branch. If that would be read as another branch, the branch is named, as in
+    /// {"long":1}. Avro bytes and fixed are a string with one code point for each byte. Decimals, UUIDs, dates, times
+    /// and timestamps are text, such as "1.50" or "2024-01-01".
+    ///
+    /// Protobuf has the proto3 JSON mapping, with the schema's field names. Fields that the schema lacks are in
+    /// "@unknown", in base64. A google.protobuf.Value that is NaN or infinite cannot be decoded, and an empty one is
+    /// null.
+    ///
+    /// The command stops with exit code 1 at a record whose schema is missing or may not be read, or whose payload is
+    /// damaged, and with exit code 3 if the registry is unreachable. A group commits or acknowledges only the records
+    /// before it.
     #[arg(long, value_name = "WHAT", num_args = 0..=1, require_equals = true, default_missing_value = "both")]
     decode: Option<Parts>,
     /// Print only records whose value has this field, as in customer.id=42; may be repeated
+    ///
+    /// Arrays are indexed as in items.0.sku=a-1. A path alone tests that the field exists, and several options must all
+    /// match. It also tests JSON values that have no schema. It cannot be used in a group, which would commit the
+    /// records that are left out.
     // A group would commit or acknowledge the records that are left out.
     #[arg(long, value_name = "PATH[=VALUE]", value_parser = field, requires = "decode")]
     #[arg(conflicts_with_all = ["group", "share_group"])]
     field: Vec<JsonField>,
     /// Print what cannot be decoded unchanged, with a warning, instead of stopping
+    ///
+    /// With --json, key_error or value_error has the reason. --field lets such a value through.
     #[arg(long, requires = "decode")]
     keep_undecodable: bool,
     #[arg(long, value_name = "URL", requires = "decode", help = URL_HELP)]
     schema_registry: Option<String>,
     /// The registry's context that has the schemas
+    ///
+    /// By default, the registry chooses the one that has the subject TOPIC-key or TOPIC-value.
     #[arg(long, value_name = "NAME", requires = "decode")]
     schema_context: Option<String>,
 }

@@ -95,6 +95,9 @@ pub struct Consume {
     #[arg(conflicts_with_all = ["group", "matching", "offset", "partition", "from_end", "exit_at_end"])]
     share_group: Option<String>,
     /// Release printed records, so that the share group delivers them again
+    ///
+    /// Without --max-messages, each record is printed until it reaches the delivery limit and is archived. With it, no
+    /// other record is locked, so none loses an attempt.
     #[arg(long, requires = "share_group", conflicts_with = "reject")]
     release: bool,
     /// Reject printed records, so that the share group archives or dead-letters them

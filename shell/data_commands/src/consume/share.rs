@@ -1,4 +1,6 @@
 //! `vltava consume --share-group`: prints the records of a share group, and acknowledges each one after it is written.
+//!
+//! Records that could not be written are released, and the command fails if an acknowledgement does.
 
 use super::decode::Decoder;
 use super::{Consume, OUT_BYTES, POLL_WAIT};

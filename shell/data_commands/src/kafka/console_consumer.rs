@@ -1,4 +1,6 @@
 //! `kafka-console-consumer`: prints records with a message formatter, and commits only those that were printed.
+//!
+//! Without `--group`, a principal that may not use the generated group reads without one, which Kafka's tool does not.
 
 use super::formatter::Formatter;
 use std::collections::{BTreeMap, BTreeSet};

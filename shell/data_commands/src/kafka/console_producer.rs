@@ -1,4 +1,7 @@
 //! `kafka-console-producer`: sends the lines of standard input to a topic.
+//!
+//! Unlike in Kafka's tool, bytes that are not UTF-8 are sent unchanged, and the property `compression.type` is honored.
+//! `linger.ms`, `retries` and `request.timeout.ms` keep the client's defaults.
 
 use super::line_reader::{LineReader, Lines};
 use std::io::{IsTerminal, Read};

@@ -1,4 +1,6 @@
 //! `kafka-console-share-consumer`: prints the records of a share group, and acknowledges only those that were printed.
+//!
+//! A failed acknowledgement prints a warning.
 
 use super::console_consumer::{POLL_WAIT, formatter, idle_max, named_group};
 use super::formatter::Formatter;

@@ -1,4 +1,6 @@
 //! `kafka-consumer-perf-test`: measures consumer throughput.
+//!
+//! `--threads` and `--num-fetch-threads` are ignored, as in Kafka 3.9, with a warning.
 
 use super::console_consumer::{Source, random_group};
 use jiff::Timestamp;

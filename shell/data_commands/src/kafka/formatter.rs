@@ -1,4 +1,7 @@
 //! The message formatters and deserializers that ship with Kafka, for the console consumer.
+//!
+//! Unlike in Kafka, `print.epoch` prints the leader epoch, null fields bypass the deserializer, and strings must be
+//! UTF-8.
 
 use super::coordinator_records::{self, RecordType};
 use terminal::error::CliError;

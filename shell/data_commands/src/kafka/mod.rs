@@ -1,4 +1,7 @@
 //! Kafka's console clients and performance tests.
+//!
+//! In the performance tests, `--print-metrics` prints only the client's main counters, times are in UTC, and the
+//! producer stops at the first failed record.
 
 pub mod console_consumer;
 pub mod console_producer;

@@ -20,6 +20,15 @@ use vltava_client::{Bytes, ProducerRecord};
     .args(["value_subject", "value_schema_id", "key_subject", "key_schema_id", "encode"])))]
 pub struct EncodeOptions {
     /// Encode JSON values with the latest schema of this subject
+    ///
+    /// That is the latest when the command starts. The input is the JSON that `consume --decode` prints, so a string
+    /// key has quotes. It may always name the branch of an Avro union, and may give a decimal, date, time or timestamp
+    /// as its number. With --from-json, a null value without a schema id is a tombstone, and a string that holds a JSON
+    /// document is also accepted.
+    ///
+    /// The schema id is written as a prefix. The command stops at the first line that does not fit, names the line and
+    /// the field, and prints how to resume. It never registers a schema, and refuses one that has rules, such as field
+    /// encryption.
     #[arg(long, value_name = "SUBJECT")]
     value_subject: Option<String>,
     /// Encode JSON values with this schema
@@ -38,6 +47,8 @@ pub struct EncodeOptions {
     #[arg(long, value_name = "NAME", requires = "key_schema")]
     key_message: Option<String>,
     /// With --from-json, encode with the schema ids that `consume --decode --json` printed
+    ///
+    /// Keys and values without one are sent unchanged. The registry must have the same ids.
     #[arg(long, requires = "from_json")]
     encode: bool,
     #[arg(long, value_name = "URL", requires = "encoding", help = URL_HELP)]

@@ -2,6 +2,8 @@
 //!
 //! A copied batch differs only in its leader epoch and producer id. Each gap becomes a filler, an empty batch without a
 //! producer, so that replication, recovery and repair never see a jump in the offsets.
+//!
+//! The leader epoch is this cluster's. The producer id gets bit 62, so that no new producer collides with it.
 
 use super::halt::Halt;
 use record::{Attributes, Batches, EndTransaction, HEADER_BYTES, Header, Invalid, Template};

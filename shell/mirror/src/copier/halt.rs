@@ -1,4 +1,12 @@
 //! Why a partition is not being copied.
+//!
+//! A link never truncates a mirror by itself. It stops the partition, which stays readable, and safe points wait for
+//! it. A partition for which the source returns neither records nor an error is reported as failing after 15 s, and
+//! continues by itself.
+//!
+//! Until a partition's first safe point, the source's retention does not stop it: the copy continues at the source's
+//! start, and deletes the older records here too. With its own retention, the link keeps those and notes the gap, but
+//! stops a compacted topic.
 
 use crate::Error;
 use std::fmt;

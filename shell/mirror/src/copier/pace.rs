@@ -1,4 +1,12 @@
 //! The limits of a broker's copying, memory and rate, and its measured speed.
+//!
+//! A broker's fetches together have 16 MiB for each GiB of the memory budget, and one fetch an equal share of that, up
+//! to 16 MiB. Each connection has one fetch in flight, and each partition uses one connection. A connection therefore
+//! copies at most one fetch, or one TCP window, per round trip: at 80 ms, each megabyte of the smaller one gives up to
+//! 12.5 MB/s. The kernels' `tcp_wmem` and `tcp_rmem` also limit the window.
+//!
+//! The link obeys the source's quotas, with the client id `vltava-mirror`, and retries connections that the source
+//! turns away. It waits while a disk here is nearly full, or while uploads to the bucket lag.
 
 use std::cell::Cell;
 use std::rc::Rc;

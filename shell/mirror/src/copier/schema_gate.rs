@@ -3,6 +3,10 @@
 //! A schema is registered before it is used. So a copy of the registry *covers* the offsets that the source had when that copy
 //! began, and those batches pass unread. A later batch passes if it names only known schemas, and otherwise waits for the next copy.
 //! Binary data may look like a schema id, so an id that a copy has covered counts as known even if the registry lacks it.
+//!
+//! The registry is copied up to once a second. If that fails, the partition reports it, and a failover counts its
+//! waiting records as lost. Other partitions continue, and `vltava mirror alter --no-schemas` copies without schemas
+//! meanwhile.
 
 use super::Context;
 use crate::peer::Peer;

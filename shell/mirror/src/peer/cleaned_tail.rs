@@ -4,6 +4,14 @@
 //! fetch then returns no records and no error. But it also does so if other partitions have used up the response, even with
 //! remote reads that then time out, and if the partition's own remote read is slow or throttled. However long that lasts, it
 //! proves nothing. A broker does owe a batch to a fetch (KIP-74), if any of its partitions has one and all are on its own disk.
+//!
+//! After 5 s of empty responses, the link skips to the high watermark of a compacted topic if the source shows all of
+//! this:
+//!
+//! - An unthrottled fetch of only such partitions returns no batch.
+//! - The offsets are not in tiered storage. A source older than Kafka 3.5 cannot be asked, and is taken to have none
+//!   for compacted topics.
+//! - A lookup of the first record that is newer than the last copied batch does not find one among them.
 
 use super::{Peer, Route, records_of};
 use crate::{Name, Result};

@@ -25,6 +25,28 @@
 //!
 //! Where a cut would not leave equal logs, as in a compacted topic, the whole topic is copied again instead
 //! (`obstacle_to_cut`).
+//!
+//! # Effects
+//!
+//! - The link's groups return to the start of each log until the first safe point, so one that the source has not
+//!   copied must be excluded or deleted. Other groups move back to the truncation, and must have no offsets in a
+//!   recreated topic.
+//! - Objects in the bucket with removed records are deleted after the grace period. Their other records are uploaded,
+//!   or copied, again.
+//! - A schema version that only this cluster has keeps its id. It is soft-deleted, or moves to the subject
+//!   `SUBJECT.set-aside-ID` if the source has used its number again.
+//! - Retention is off until the records are saved, unless the link has its own.
+//!
+//! These topics cannot be truncated safely. They are recreated with the same replicas and settings, and copied in full:
+//!
+//! - A compacted topic with diverged records, because compaction may have removed older values in their favor, or one
+//!   whose outage exceeds half of `delete.retention.ms`.
+//! - A topic that has already deleted some of its diverged records, as Kafka Streams does.
+//! - A tiered topic that has diverged before the end of the source's copy, as after a power loss, or one whose records
+//!   were deleted up to the middle of a batch.
+//!
+//! A link with its own retention saves all records of such a topic. If the source lacks the oldest ones, it stops
+//! instead, until the topic is exported and deleted here.
 
 use super::{Supervisor, reversal, title};
 use crate::copier::batches::is_same_batch;

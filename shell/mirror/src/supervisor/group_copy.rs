@@ -1,4 +1,11 @@
 //! Decides which positions of the source's groups to commit here.
+//!
+//! Deletions are copied too, and offsets do not expire while the link exists. Share groups get their settings and start
+//! offsets, but not their later acknowledgements. Until its first safe point, a group is at the start of each log.
+//!
+//! A group is left alone while it has members here, or while it is further here and does not move in the source. That
+//! is reported, and refuses a promotion. So does an offset that only this cluster has, if its group never had members
+//! here.
 
 use super::snapshot::Snapshot;
 use super::{Statuses, Supervisor, title};

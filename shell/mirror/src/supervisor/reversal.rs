@@ -1,4 +1,9 @@
 //! Reverses a link between Vltava clusters: the former source keeps its records, and continues as the mirror.
+//!
+//! It needs the link that promoted the topics. If that link ever had its own retention, or a start time before which
+//! records remain here, the reversed one needs its own retention too. That is a minimum: a topic with a longer one here
+//! keeps it until `vltava topic alter` lowers it. It cannot be unset, and `vltava mirror remove` does not delete such a
+//! link's topics.
 
 use crate::peer::{EARLIEST, LATEST, Peer, Route, local_routes};
 use crate::requests::Query;

@@ -1,4 +1,7 @@
 //! Notices that safe points have stopped, whatever the cause. A long first copy is no stall while it gets closer.
+//!
+//! After 75 s without coming closer, the cause is a problem in `vltava mirror describe`, and the health check
+//! `mirror_link`.
 
 use types::Instant;
 

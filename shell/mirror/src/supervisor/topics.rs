@@ -1,4 +1,11 @@
 //! Creates the source's topics here, and follows their partitions and settings.
+//!
+//! New topics and partitions are found every 5 s. Internal topics, `_schemas` and the topics of the managed services
+//! themselves are left out. A topic that the source deletes stays here.
+//!
+//! Settings are copied every 30 s: the topic's own, and the source's defaults for retention, compaction, compression,
+//! batch size and timestamps. Those for replication, flushing and tiering are not, except `min.insync.replicas` at
+//! creation if the replicas allow it. Redpanda's `delete.retention.ms=-1` becomes 100 years.
 
 use super::reversal::{self, Adoption};
 use super::{Subject, Supervisor};

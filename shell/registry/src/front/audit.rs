@@ -1,4 +1,7 @@
 //! The registry's events in the broker's audit log, with the client's address.
+//!
+//! They are changes, denials and logins. A user's successful login from one address is recorded every five minutes, and
+//! a repeated failure every minute.
 
 use super::Host;
 use super::authorization::operation;

@@ -1,5 +1,11 @@
 //! Checks the Authorization header as a listener checks a SASL login: basic authentication against its SCRAM and PLAIN users,
 //! and a bearer token with its OAUTHBEARER validator.
+//!
+//! Delegation tokens are not accepted. Without SASL, a client certificate gives the principal through
+//! `ssl.principal.mapping.rules`, and without authentication it is `User:ANONYMOUS`. A changed or removed password
+//! applies to the next request. Missing or wrong credentials get status 401. After ten different wrong passwords in a
+//! minute, that user gets status 429 from that address for the rest of the minute. While `vltava.security.optional` is
+//! set, the port also serves plain HTTP without authentication.
 
 use super::Access;
 use super::attempts::{Attempt, Attempts, Fingerprint, Status};

@@ -2,6 +2,22 @@
 //!
 //! Kafka has no resource type for subjects, and ACLs must survive a rollback to it. So a subject's ACLs are those of a topic
 //! with a name that no topic can have.
+//!
+//! That name is `:subject:NAME`, or `:subject::.CONTEXT:NAME` in another context. `:subject::.:NAME` means the default
+//! context. An ACL on the topic `*` covers every subject, and the subjects `T-key` and `T-value` of the default context
+//! also follow the topic `T`.
+//!
+//! - Reading or looking up a schema needs `READ` or `WRITE`, registering `WRITE`, deleting `DELETE`, and setting a
+//!   subject's level or mode `ALTER_CONFIGS`. Every authenticated user may read the configuration and mode of the
+//!   registry and its contexts.
+//! - Whoever may read a schema may also read the versions that it refers to, unless a DENY covers them. Such a DENY
+//!   also refuses every request that needs their text, such as a compatibility check or `format=resolved`. Registering
+//!   a reference needs permission to read its subject.
+//! - A DENY on the subject or on its topic wins. A topic's producers can read its schemas unless `READ` is denied on
+//!   the subject itself.
+//! - `allow.everyone.if.no.acl.found` opens a subject only if neither it nor its topic has an ACL.
+//! - An ACL's host is compared with the address of the HTTP client, or of its proxy.
+//! - A denial is status 403 with `error_code` 40301. A broker without current metadata responds with 503.
 
 use super::audit::Audit;
 use crate::{Action, AuditEvent, Caller, Resource};

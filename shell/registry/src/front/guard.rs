@@ -1,4 +1,9 @@
 //! Keeps web pages out. The registry has no pages of its own, so no request from a page is legitimate.
+//!
+//! Without TLS, the `Host` header is checked too, against DNS rebinding. `localhost`, IP addresses and the configured
+//! host are always accepted, and on loopback nothing else, also behind a reverse proxy. On any other address, browsers
+//! may also use the hosts of the node's listeners and those in `vltava.console.hosts`, and other clients any name. A
+//! browser is recognized by its `User-Agent` or `Accept-Language` header.
 
 use axum::http::uri::Authority;
 use axum::http::{HeaderMap, HeaderValue, header};

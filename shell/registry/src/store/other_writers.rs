@@ -1,4 +1,7 @@
 //! Decides whether this registry may write. Other registries do not respect its fencing, so it yields to them.
+//!
+//! It is read-only for 30 seconds after another program's write, and after any such write for as long as a group with
+//! the protocol type `sr` has members. Confluent's registry and Karapace join one.
 
 use super::topic::Leader;
 use super::{Connection, Failure, Snapshot, Store};

@@ -1,6 +1,8 @@
 //! Reads a source's client properties file. It may be an application's or a vendor's, with options that a link does not need.
 //!
 //! Errors reach clients that cannot read the file, so they name options without their values.
+//!
+//! The file is read again after a connection failure. The metadata stores only its name.
 
 use operations::schemas::is_registry_property;
 use regex_lite::Regex;

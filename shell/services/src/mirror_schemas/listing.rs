@@ -1,4 +1,11 @@
 //! Lists the source's versions, or finds with a few requests that the last listing is still current.
+//!
+//! With fewer than 100 versions, each check is a complete listing of up to six requests. A larger registry takes two
+//! requests, plus one for each context. A complete listing, in pages of 500, then follows a change and every five
+//! minutes. A source without `GET /schemas` takes three requests for each subject.
+//!
+//! A new version of a known id can wait for the next complete listing, if the source permanently deletes another
+//! version at the same time.
 
 use super::source::{Source, concurrently, encoded};
 use registry::import::{Destination, SourceVersion};

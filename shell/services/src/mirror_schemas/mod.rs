@@ -1,6 +1,24 @@
 //! Copies the schemas of a mirror link's source into this broker's registry.
 //!
 //! This module reads the source's REST API, and `registry::import` decides what to store.
+//!
+//! A link copies all subjects and contexts that its principal may read, whatever its topic filter. Versions keep their
+//! ids, GUIDs, numbers, references and soft deletions. Modes, unsupported configuration fields, and the configurations
+//! of subjects without versions (such as aliases) are not copied.
+//!
+//! - Registering a copied version here returns its id. A new one fails with error 42205 until all the link's topics are
+//!   promoted, or the link is removed.
+//! - If an id or a version has another schema here, the link names it and reaches no safe point, but copies the other
+//!   versions. Save the local version, which may be the only copy, and delete it permanently. A reversed link moves it
+//!   aside, unless its id conflicts or another version refers to it.
+//! - A version that the source deletes permanently is soft-deleted here. If the whole subject is gone, it stays as it
+//!   was last copied.
+//! - A planned promotion reads all versions and configurations again, and new ids continue after the highest one. After
+//!   a failover, or a removal before the promotion, new ids skip 1,000,000, because mirrored records may use ids that
+//!   were not copied.
+//!
+//! The source is checked for each safe point, and when a record names a new schema. Each check reads the configurations
+//! of new subjects, and ten others in turn.
 
 mod configs;
 mod listing;

@@ -1,4 +1,9 @@
 //! How a Kafka tool connects: its client properties, and waiting for a broker that is still starting.
+//!
+//! A tool waits for `default.api.timeout.ms`: 60 seconds, or 30 for the tools of one group type. Properties that do not
+//! apply to it are ignored with a warning. An unknown `ssl.*`, `sasl.*` or `security.*` property is an error, unless it
+//! only tunes the Java client, like `sasl.login.refresh.*`. On the command line, so are `interceptor.classes` and
+//! `transaction.two.phase.commit.enable`.
 
 use super::arguments::{Arguments, Properties};
 use crate::error::{CliError, Kind};

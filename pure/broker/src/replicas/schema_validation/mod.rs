@@ -3,6 +3,19 @@
 //! This is the first stage of a produce operation, before backpressure and transaction verification. Each batch passes it
 //! once and in its producer's order. One that does not match the shard's snapshot waits for a refresh that starts after
 //! its arrival, and is rejected only by that result. One that takes long is validated in slices.
+//!
+//! The id or GUID comes from the header `__value_schema_id` or `__key_schema_id` if the record has one, and otherwise
+//! from its first bytes. A record's validity does not depend on the others in its batch. The retry of a batch that an
+//! idempotent producer has already stored succeeds, even if its schema was deleted in between.
+//!
+//! A batch waits at most 5 seconds, or half of its request's timeout, and the producer's later batches wait behind it.
+//! Producers without idempotence share one queue for each partition. A deleted version stops passing after about 5
+//! seconds, and at most about 10. While the registry cannot be read, the broker logs a warning, and continues to accept
+//! the schemas that it knew.
+//!
+//! `INVALID_RECORD` lists the index and reason of up to 1,000 records. A batch gets `MESSAGE_TOO_LARGE` if it
+//! decompresses to more than 64 MiB, or if its JSON takes more than 2.2 billion steps. Its records then pass in smaller
+//! batches.
 
 mod batch;
 mod refreshes;

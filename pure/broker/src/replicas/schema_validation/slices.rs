@@ -1,6 +1,8 @@
 //! Gives the batches that take long to validate one slice each in turn, and pauses between slices.
 //!
 //! Every input fires the timers that are due. Without a pause, each step of another request would wait for a slice.
+//!
+//! A slice has about 10 million steps, and the pause is half as long as the slice took.
 
 use super::QueueKey;
 use crate::context::{Context, Deadline};

@@ -1,4 +1,8 @@
 //! Applies the acknowledgements of one request to a partition: all of them, or none.
+//!
+//! An acknowledgement is confirmed once it is committed to `__share_group_state`. One that fails with
+//! `COORDINATOR_NOT_AVAILABLE` or `NOT_LEADER_OR_FOLLOWER` may still take effect. One that arrives after its lock has
+//! expired fails with `INVALID_RECORD_STATE`, unless the group's start offset has passed the record.
 
 use super::ranges::State;
 use super::{Cause, SharePartition, after_release, give_up};

@@ -1,4 +1,12 @@
 //! Chooses the records of one fetch and locks them.
+//!
+//! From half of the delivery count limit on, each delivery has half as many records as the one before, and the last has
+//! a single record. A record that crashes its consumer therefore does not exhaust the deliveries of its neighbours.
+//! This needs a limit of at least 3. Unlike in Kafka, such a response has no records of other partitions, although a
+//! client can still merge the responses of several brokers into one poll.
+//!
+//! `share.partition.max.record.locks` counts from the oldest record that is not acknowledged or archived. With a
+//! back-off, a run of such completed records counts as one, so that other records keep flowing.
 
 use super::SharePartition;
 use super::ranges::{State, Storage};

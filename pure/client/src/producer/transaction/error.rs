@@ -7,6 +7,8 @@ use types::ErrorCode;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ErrorGroup {
     /// Retry the call.
+    ///
+    /// A commit that timed out is still in progress, and cannot be aborted.
     Retriable,
     /// Abort the transaction and begin a new one.
     Abortable,

@@ -1,4 +1,14 @@
 //! The effective settings of one consumer group, and the limits that no setting changes.
+//!
+//! | Limit | Value | Beyond it |
+//! |---|---|---|
+//! | Members per group | 100,000 | `GROUP_MAX_SIZE_REACHED` |
+//! | Subscriptions of all members | 64 MiB | `GROUP_MAX_SIZE_REACHED` |
+//! | Distinct patterns per group | 1,000 | `GROUP_MAX_SIZE_REACHED` |
+//! | One member's subscription | 1 MiB | `INVALID_REQUEST` |
+//! | A group, member, instance, rack or client id | 16,384 bytes | `INVALID_REQUEST` |
+//! | A pattern | 8 KiB, and 256 KiB compiled | `INVALID_REGULAR_EXPRESSION` |
+//! | Topic names that match | 1 MiB per pattern, 16 MiB per group | Further topics are logged and not assigned |
 
 use super::Assignor;
 use types::with_defaults;

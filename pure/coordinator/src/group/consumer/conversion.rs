@@ -1,4 +1,12 @@
 //! Converts a group that has members from classic to consumer (upgrade) and back (downgrade).
+//!
+//! The upgrade happens when the first member joins with `group.protocol=consumer`, and the downgrade when only classic
+//! members remain. `group.consumer.migration.policy` allows either direction. With `upgrade`, classic members stay in
+//! the consumer group, and with `disabled` they cannot join one. An empty group can always change its protocol.
+//!
+//! A group with members cannot be converted if its assignor stores user data in assignments or gives a partition to
+//! several members, or if it is not a group of consumers, such as that of Kafka Connect. The new member then receives
+//! `GROUP_ID_NOT_FOUND` with the reason.
 
 use super::describe::named;
 use super::member::{Classic, Current, Member, MemberState, Metadata, flatten};

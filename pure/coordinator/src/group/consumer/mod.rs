@@ -1,5 +1,14 @@
 //! Consumer groups (KIP-848): the coordinator computes a target assignment, and each member converges on its part of it
 //! through heartbeats, independently of the others.
+//!
+//! A change of members, subscriptions or topics increments the group epoch. The group is then `Assigning` until the
+//! assignment interval has passed, `Reconciling` until all members have reached the new target, and then `Stable`. A
+//! member that does not revoke a partition within its `max.poll.interval.ms` is removed. While `group.version` is 0,
+//! existing groups can still be described, reset and deleted.
+//!
+//! Unlike in Kafka 4.3, a static member can rejoin under its own member id after it was fenced, and can restart while
+//! its group is full. After a restart it has only the subscription that it joins with, whereas Kafka also keeps the
+//! pattern of its last run.
 
 mod assignor;
 pub(super) mod classic_members;

@@ -1,4 +1,7 @@
 //! Checks that a commit or fetch of offsets comes from a current member.
+//!
+//! A commit with an older member epoch is accepted for the partitions that the member has owned since that epoch
+//! (KIP-1251), so a rebalance does not fail commits for partitions that stay.
 
 use super::Group;
 use super::member::Member;

@@ -1,6 +1,13 @@
 //! Resolves the members' subscription patterns to topic names.
 //!
 //! A heartbeat starts a resolution, which then runs in bounded steps between other work.
+//!
+//! A pattern must match a whole topic name. The syntax is RE2's, without Unicode classes such as `\p{L}`. Only the
+//! topics that the consumer may describe are kept. If members have different ACLs, those of the member whose heartbeat
+//! starts the resolution apply.
+//!
+//! A new topic is noticed by the next heartbeat that comes at least 1 s after the last resolution, or 10 s without fast
+//! rebalances. A change of ACLs takes effect within `group.consumer.regex.refresh.interval.ms` (10 minutes).
 
 use super::config::{GROUP_RESOLVED_BYTES_MAX, PATTERN_BYTES_MAX};
 use super::member::Member;

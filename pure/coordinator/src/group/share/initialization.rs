@@ -2,6 +2,10 @@
 //!
 //! The state is also verified after loading, and when `__share_group_state` is deleted. That or a power failure can
 //! remove it while the group still lists it, and partition leaders could then never serve the group again.
+//!
+//! A partition whose state was lost is logged. It restarts at `share.auto.offset.reset`, or at its first record if only
+//! lower partitions still have state. A partition that is added later, or whose topic is created while a member
+//! subscribes to it, starts at its first record. Kafka before 4.4 starts those at `share.auto.offset.reset`.
 
 use super::Config;
 use super::command::Partitions;

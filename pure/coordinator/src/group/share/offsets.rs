@@ -1,4 +1,8 @@
 //! AlterShareGroupOffsets, DeleteShareGroupOffsets and DeleteGroups, which change the state of an empty group.
+//!
+//! They fail with `NON_EMPTY_GROUP` while it has members. Altering offsets needs `Read` on the group and the topics.
+//! Deleting them needs `Delete` on the group and `Read` on the topics, and restarts a topic at
+//! `share.auto.offset.reset`.
 
 use super::command::{Partitions, Reply};
 use super::operations::{self, Kind, Results};

@@ -3,6 +3,9 @@
 //! Its goals, in order: the members' numbers of active tasks differ by at most one; a process runs at most one copy of
 //! a task; its copies differ in their rack-aware tags; a task stays where its state is; and the
 //! total load is even across members and processes.
+//!
+//! A missing tag never counts as different, and active tasks are assigned without regard to tags. Warm-up tasks are
+//! never assigned, and the task offsets that members report have no influence.
 
 use super::locations::Locations;
 use super::tasks::{Role, Task, TaskId, Tasks};

@@ -1,4 +1,7 @@
 //! Limits of a streams group. Kafka has none of these, but fails once a heartbeat's records exceed one batch.
+//!
+//! Too many members get `GROUP_MAX_SIZE_REACHED`, and a member that is too large `INVALID_REQUEST`. A topology or a
+//! number of tasks beyond its limit gets `STREAMS_INVALID_TOPOLOGY`. Further standby replicas are not assigned.
 
 /// Members of one group, whatever `group.streams.max.size` says.
 pub const MEMBERS_MAX: usize = 5_000;

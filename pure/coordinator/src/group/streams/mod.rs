@@ -1,4 +1,29 @@
 //! Streams groups (KIP-1071): the coordinator derives tasks from an application's topology and assigns them to members.
+//!
+//! Each stream thread is a member. A group is `Empty` without members, and keeps its topology and offsets. It is
+//! `NotReady`, and assigns no tasks, while a topic is missing or has the wrong number of partitions. Otherwise it goes
+//! through `Assigning` and `Reconciling` to `Stable`. Heartbeat responses carry these statuses, which the application
+//! logs:
+//!
+//! - `MISSING_SOURCE_TOPICS`: the application fails unless they exist within two heartbeat intervals.
+//! - `MISSING_INTERNAL_TOPICS`: the broker is creating them. If it cannot, the status says why, and the next heartbeat
+//!   retries. The partitions count against the client's `controller_mutation_rate` on the coordinator's broker.
+//! - `INCORRECTLY_PARTITIONED_TOPICS`: joined topics differ in their partition counts, or a source topic has grown
+//!   after its internal topics were created.
+//! - `ASSIGNMENT_DELAYED`: the initial rebalance delay or the assignment interval has not passed.
+//! - `STALE_TOPOLOGY`: the member's topology epoch is older than the group's.
+//! - `SHUTDOWN_APPLICATION`: a member requested it. The request is not stored, and ends when all members have left.
+//! - `MISSING_CLIENT_TAGS`: the member lacks a tag for rack-aware assignment. Clients before 4.4 do not get it.
+//!
+//! Describing a group needs `Describe` on it and on every topic in its topology. Unlike in Kafka:
+//!
+//! - A member whose reported tasks differ from its assignment receives the assignment again, so a lost response cannot
+//!   stall the group.
+//! - The threads of an instance share one entry in the endpoint information. Kafka 4.3's client would keep only the
+//!   last thread's partitions.
+//! - A static member can join again under its own member id, as after a lost response.
+//! - A shutdown request ends when only static members that have left remain. Kafka stops them again when they return.
+//! - The built-in assignor uses the rack-aware tags. Kafka 4.4's only reports missing ones.
 
 mod assignor;
 mod describe;

@@ -1,5 +1,10 @@
 //! Static members. One that leaves keeps its tasks until its session expires, and the next member that joins with its
 //! instance id inherits them without a rebalance.
+//!
+//! Clients support this from Kafka Streams 4.4. A new process id, rack or client tag does cause a rebalance, so a
+//! restart should keep the state directory, which holds the process id if a store is persistent. A second member with
+//! the same instance id gets `UNRELEASED_INSTANCE_ID`, and so does a restart after a crash until the old session has
+//! expired. Kafka 4.3 loads such a group, but rejects the heartbeats of its static members.
 
 use super::membership::Timer;
 use super::messages::{Heartbeat, JOIN_EPOCH, STATIC_LEAVE_EPOCH};

@@ -19,7 +19,7 @@ pub const TABLE: &[Definition] = &[
     double("log.cleaner.io.buffer.load.factor", "0.9").cluster_wide().inactive(CLEANER_IO),
     int("log.cleaner.io.buffer.size", "524288").at_least(0).cluster_wide().inactive(CLEANER_IO),
     double("log.cleaner.io.max.bytes.per.second", "1.7976931348623157E308").cluster_wide().doc("Limit on the bytes that compaction reads and writes on a broker. While a limited compaction of a partition runs, \
-         its retention waits."),
+         its retention waits. 0 counts as 1, and a negative value means no limit."),
     long("log.cleaner.max.compaction.lag.ms", "9223372036854775807")
         .at_least(1)
         .cluster_wide()
@@ -97,7 +97,8 @@ pub const TABLE: &[Definition] = &[
         .doc("Partition size above which the oldest segments are deleted, or -1 for no limit."),
     long("log.retention.check.interval.ms", "300000")
         .at_least(1)
-        .doc("Maximum interval between checks for segments to delete."),
+        .doc("Maximum interval between checks for segments to delete. If the clock is set forward, retention and \
+             compaction notice it within this time or log.cleaner.backoff.ms, whichever is smaller."),
     int("log.retention.hours", "168")
         .doc("Retention time in hours, used if log.retention.ms and log.retention.minutes are unset."),
     int("log.retention.minutes", NULL).doc("Retention time in minutes, used if log.retention.ms is unset."),

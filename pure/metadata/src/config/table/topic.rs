@@ -76,7 +76,10 @@ pub const TABLE: &[Definition] = &[
     long("retention.ms", "604800000")
         .at_least(-1)
         .doc("A segment is deleted once its newest record is older than this. -1 means no limit."),
-    int("segment.bytes", "1073741824").at_least(1_048_576).doc("Size at which a segment is rolled."),
+    int("segment.bytes", "1073741824").at_least(1_048_576).doc(
+        "Size at which a segment is rolled. A compacted segment can exceed it by up to half, because empty batches \
+         are merged into the next segment that has records.",
+    ),
     int("segment.index.bytes", "10485760")
         .at_least(4)
         .doc("Maximum size of an index file. A segment is rolled when its index is full."),

@@ -22,6 +22,14 @@ const PROTOCOL: &str = "security.protocol";
 ///
 /// With a SASL mechanism and no credentials in the client properties, users sign in with their own. With credentials or a
 /// client certificate, the console acts as that client, and the printed URL contains an access key.
+///
+/// The URL also has a key if the only credentials are those of the schema registry. All users share those, and their
+/// own passwords are never sent there. Unlike a broker's console, this one has no HTTPS, and no charts of bytes or
+/// produce latency.
+///
+/// It knows neither the cluster's principal mapping nor its super users. So if the cluster has an authorizer, it
+/// refuses users on other machines as soon as any principal has an ACL that names a host. Those users also need
+/// Describe on the cluster, to list the ACLs.
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
   vltava console --bootstrap kafka.example.com:9092

@@ -19,6 +19,14 @@ const EXTERNAL_POSITIONS: &str = "positions outside consumer groups may be ahead
     Flink and Spark checkpoints, Kafka Streams' state directories and Kafka Connect's source offsets";
 
 /// Make mirrors writable without the source; may lose records.
+///
+/// It prints three ranges of offsets for each partition. LOST are those that the source was seen to have and that are
+/// not copied; it may have received more since. PARTIAL were copied after the last safe point, so applications may
+/// write them again. Transactions that are still open within ABORTED are aborted.
+///
+/// A transaction that had not committed at the safe point may be committed in one partition and missing in another. A
+/// compacted topic that was behind can lack a key whose newest record is lost, if the source had already removed the
+/// older ones. A group that has offsets in only some partitions of a topic reads the others from the start.
 #[derive(Debug, Args)]
 #[command(
     after_help = "It cannot be undone. While the source is available, use `vltava mirror promote`, which loses nothing. \

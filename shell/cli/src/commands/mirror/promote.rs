@@ -10,6 +10,22 @@ use terminal::session::{DryRun, Session};
 use terminal::table::count;
 
 /// Make mirrors writable once they equal the source.
+///
+/// The promotion is refused if, in the source, the topics have an open transaction or a group with members, or get a
+/// record or a new group offset during the quiet period. It is also refused if a source broker does not respond, or if
+/// the link does not catch up within 30 s.
+///
+/// It is refused if a group has yet to read records that the link's start time or own retention has left out. If those
+/// have expired in the source too, that is only a warning. So is a source before Kafka 4.2, which does not tell whether
+/// share groups would receive acknowledged records again.
+///
+/// A group that is in use here also refuses it. If its consumers have moved here for good, add it to --exclude-groups
+/// with `vltava mirror alter`. Otherwise stop them and delete the group here, and the link copies it again.
+///
+/// The command compares about 16 KiB or one batch at five places of each partition, for up to 10 s in all, and refuses
+/// if they differ or if it can read none. Only `vltava mirror verify` compares every record.
+///
+/// With --topic, the link's other topics continue as mirrors. Once all are promoted, the link copies no new ones.
 #[derive(Debug, Args)]
 #[command(
     after_help = "Stop the source's producers and consumers first, or the promotion is refused with exit code 1. \

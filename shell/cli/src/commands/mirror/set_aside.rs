@@ -19,6 +19,13 @@ const TOPICS_PER_QUERY: usize = 20;
 const STALL_LIMIT: Duration = Duration::from_secs(60);
 
 /// Save and remove the records that a reversed link's source lacks.
+///
+/// It saves the committed records that only this cluster has as DIR/TOPIC.jsonl, and truncates each partition to where
+/// both clusters agree. It never replaces other files. If the failover aborted transactions, the files begin with the
+/// first of those, and so may repeat records that the source has.
+///
+/// It needs Read on the topics, no open transactions or running consumers in them, and brokers newer than 0.5.0 in both
+/// clusters. --dry-run shows what remains to do. Until that is done, the source refuses to remove its link.
 #[derive(Debug, Args)]
 #[command(
     after_help = "`mirror create --reverse --set-aside DIR` does this too. Run this command if that was interrupted. \

@@ -25,6 +25,9 @@ pub(super) struct Settings {
     #[arg(long, value_name = "REGEX", value_parser = topic_pattern)]
     topics: Vec<String>,
     /// Leave out these topics; may be repeated
+    ///
+    /// To exclude a topic that is already a mirror, pause the link, delete the topic here, add it to this list, and
+    /// resume.
     #[arg(long, value_name = "REGEX", value_parser = topic_pattern)]
     exclude_topics: Vec<String>,
     /// Copy the offsets of these groups; may be repeated [default: all]
@@ -34,15 +37,22 @@ pub(super) struct Settings {
     #[arg(long, value_name = "REGEX")]
     exclude_groups: Vec<String>,
     /// Continue these topics, besides Kafka Streams' repartition topics, if the source deletes records before they are copied; may be repeated
+    ///
+    /// The subscription topics of Kafka Streams' foreign-key joins count as repartition topics.
     #[arg(long, value_name = "REGEX", value_parser = topic_pattern)]
     allow_gaps: Vec<String>,
     /// Copy the ACLs of the topics and groups
+    ///
+    /// Also copies those of transactional ids, and IdempotentWrite, but no others on the cluster. Removals follow. The
+    /// literal ACLs of a promoted topic no longer change.
     #[arg(long)]
     acls: bool,
     /// Do not copy schemas, even if the source names a registry
     #[arg(long)]
     no_schemas: bool,
     /// The most that each broker copies per second, such as 50MB [default: no limit]
+    ///
+    /// Partitions that have caught up come first.
     #[arg(long, value_name = "BYTES", value_parser = rate)]
     rate: Option<Rate>,
     /// Connections from each broker to each source broker, and as many for history [default: 4]
@@ -52,9 +62,14 @@ pub(super) struct Settings {
     #[arg(long, value_name = "SPAN", value_parser = period_ms)]
     quiet_period: Option<u64>,
     /// For new mirrors [default: the source's, if there are enough brokers]
+    ///
+    /// The default is at least default.replication.factor.
     #[arg(long, value_name = "N")]
     replication_factor: Option<i16>,
     /// A topic setting that replaces the source's; may be repeated
+    ///
+    /// It cannot be cleanup.policy or delete.retention.ms. With retention.ms or retention.bytes, the link has its own
+    /// retention, and keeps the records that the source deletes.
     #[arg(long, value_name = "NAME=VALUE", value_parser = pair)]
     topic_config: Vec<(String, String)>,
     /// Keep an hour on the disks and the rest in the bucket, except for compacted topics

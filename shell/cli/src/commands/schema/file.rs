@@ -14,6 +14,8 @@ pub struct FileOptions {
     #[arg(long, ignore_case = true)]
     format: Option<FormatName>,
     /// Where an imported file, Avro type or $ref is registered, by default in the latest version; may be repeated
+    ///
+    /// Register it first. Without a version, the reference is fixed to the one that is the latest at that time.
     #[arg(long, value_name = "NAME=SUBJECT[@VERSION]", value_parser = reference)]
     reference: Vec<(String, String, Version)>,
 }

@@ -19,6 +19,34 @@ use terminal::table::printable;
 const SUBJECT_NOT_FOUND: u32 = 40401;
 
 /// Manage Avro, Protobuf and JSON schemas in a schema registry.
+///
+/// A subject in a context is written :.CONTEXT:SUBJECT. Schema files may be UTF-8 or UTF-16, with a byte-order mark and
+/// any line endings.
+///
+/// All commands choose their registry in the same way. First comes --schema-registry, the client property
+/// schema.registry.url, or VLTAVA_SCHEMA_REGISTRY. A URL may have a path, and several are separated by commas and tried
+/// in turn. This command then needs no broker. The variable is ignored with a profile, or if the command line names
+/// another cluster than VLTAVA_BOOTSTRAP.
+///
+/// Otherwise they use the cluster's own registry, if it reports this cluster's id: on a bootstrap host at its port plus
+/// 8989, or else at the port in the brokers' settings, which needs DescribeConfigs on the cluster. It gets the
+/// command's TLS settings, and its SASL password or OAuth token. A SCRAM password is not sent to another machine
+/// without TLS.
+///
+/// A registry that is named by its URL gets only the credentials in the following client properties. Each may have the
+/// prefix `schema.registry.`, and other commands skip them, so one file serves all.
+///
+/// basic.auth.user.info is USER:PASSWORD, which may also be in the URL. basic.auth.credentials.source is USER_INFO,
+/// URL, or SASL_INHERIT for the cluster's user and password.
+///
+/// bearer.auth.token is a bearer token. To get one from an OAuth server, set bearer.auth.issuer.endpoint.url,
+/// bearer.auth.client.id, bearer.auth.client.secret and bearer.auth.scope. bearer.auth.credentials.source is
+/// STATIC_TOKEN, OAUTHBEARER, or SASL_OAUTHBEARER_INHERIT for the cluster's token. bearer.auth.logical.cluster and
+/// bearer.auth.identity.pool.id are sent as headers, for Confluent Cloud.
+///
+/// `schema.registry.ssl.*` are the trust and key stores, named like Kafka's. By default, the system's CAs are trusted.
+/// http.connect.timeout.ms and http.read.timeout.ms default to --timeout. Redirects are not followed, proxies are not
+/// used, and a response may have up to 32 MiB.
 #[derive(Debug, Args)]
 pub struct Schema {
     #[command(subcommand)]

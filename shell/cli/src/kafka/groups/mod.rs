@@ -1,4 +1,7 @@
 //! The four group tools. This module has `kafka-groups`, and what the tools for each group type share.
+//!
+//! Unlike Kafka's, `kafka-consumer-groups` and `kafka-share-groups` refuse `--dry-run` with `--delete` and
+//! `--delete-offsets`, and `--topic` with `--all-topics`.
 
 pub mod consumer;
 mod reset;

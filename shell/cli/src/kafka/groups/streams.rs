@@ -1,4 +1,7 @@
 //! `kafka-streams-groups`: lists, describes and deletes streams groups, their offsets and their internal topics.
+//!
+//! Unlike in Kafka's tool, `--delete-internal-topic` accepts only topics that are named like internal topics of the
+//! group, no topic is deleted after a failed reset, and `--input-topic` is refused with `--all-input-topics`.
 
 use super::reset::{self, SCENARIOS};
 use super::{STREAMS, connect, coordinator, delete_group, delete_offsets, only_group, or_dash, scopes};

@@ -75,6 +75,10 @@ impl<'a> ProcessOptions<'a> {
 
     /// How long a revocation or shutdown waits before it cancels the remaining handlers. No handler starts in the second
     /// half. The default is 20 s, and at most half of `max.poll.interval.ms` applies.
+    ///
+    /// The final commit may take 8 s more. After a timeout, all records from the first unfinished one are handled
+    /// again. Other keys run ahead of a busy key with a backlog, so its drain may time out. A smaller `buffer_bytes`
+    /// then repeats fewer records.
     pub fn drain_timeout(mut self, timeout: Duration) -> Self {
         self.limits.drain_timeout = timeout;
         self

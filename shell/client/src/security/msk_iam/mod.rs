@@ -1,6 +1,10 @@
 //! Amazon MSK's IAM authentication.
 //!
 //! MSK accepts an IAM signature as an OAUTHBEARER token, so both of AWS's files are translated to that mechanism.
+//!
+//! Those files have `sasl.mechanism=AWS_MSK_IAM` with `IAMLoginModule`, or `OAUTHBEARER` with
+//! `IAMOAuthBearerLoginCallbackHandler`. Apart from the user agent, tokens equal those of
+//! `aws-msk-iam-sasl-signer-python` 1.0.2 for static keys and a fixed time.
 
 mod signature;
 mod supplier;

@@ -1,4 +1,6 @@
 //! The server-side assignors. They work on indexes, so that their cost does not depend on names.
+//!
+//! A group uses the assignor that most of its members name.
 
 mod range;
 #[cfg(test)]
