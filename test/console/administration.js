@@ -9,7 +9,7 @@ import { directory, stop, until } from "./processes.js";
 
 export function administration(world) {
   it("serves the manual's example of the API", () => {
-    const [, script] = readFileSync(new URL("../../docs/console.md", import.meta.url), "utf8").match(
+    const [, script] = readFileSync(new URL("../../shell/console/API.md", import.meta.url), "utf8").match(
       /```bash\n(.*?)```/s,
     );
     const output = execFileSync("bash", ["-ec", script.replace("http://127.0.0.1:19092/", world.cluster.url)], {

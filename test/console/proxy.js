@@ -9,7 +9,8 @@ import { directory, freePorts, start, until } from "./processes.js";
 
 /** Returns the URL of the first console. `../second/` is the next one, and `../both/` takes them in turn. */
 export async function startProxy(urls) {
-  const [, manual] = readFileSync(new URL("../../docs/console.md", import.meta.url), "utf8").match(/```nginx(.*?)```/s);
+  const page = readFileSync(new URL("../../docs/monitoring.md", import.meta.url), "utf8");
+  const [, manual] = page.match(/```nginx(.*?)```/s);
   const location = (path, url) => manual.replace("kafka", path).replace("http://127.0.0.1:19092/", url);
   const [[port], file] = [await freePorts(1), join(directory, "nginx.conf")];
   const temporary = ["client_body", "proxy", "fastcgi", "uwsgi", "scgi"].map((name) => `${name}_temp_path ${name};`);

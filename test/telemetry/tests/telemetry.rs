@@ -98,8 +98,9 @@ async fn next(consumer: &Consumer) -> Result<ConsumedRecord, Error> {
 
 #[test]
 fn the_guide_shows_the_code_of_these_tests() {
-    let blocks =
-        Vec::from_iter(include_str!("../../../docs/clients.md").split("```").filter_map(|it| it.strip_prefix("rust")));
+    let page = include_str!("../../../docs/clients.md");
+    let (_, section) = page.split_once("### Distributed tracing").expect("the page has this section");
+    let blocks = Vec::from_iter(section.split("```").filter_map(|it| it.strip_prefix("rust")));
     assert!(!blocks.is_empty() && blocks.iter().all(|block| include_str!("telemetry.rs").contains(block)));
 }
 

@@ -152,7 +152,7 @@ fn nodes(inventory: &Inventory) -> Vec<Finding> {
 }
 
 fn of_node(report: &Report, has_kafka: bool, uses_zookeeper: bool) -> Vec<Finding> {
-    let fix = "configure or upgrade the client before you migrate more nodes; see docs/old-clients.md";
+    let fix = "configure or upgrade the client before you migrate more nodes; see docs/clients.md";
     let mut found = Vec::from_iter(report.refused_clients.iter().map(|it| Warning.finding("refused_client", it, fix)));
     let software = report.software();
     match software {

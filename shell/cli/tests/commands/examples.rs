@@ -134,6 +134,10 @@ fn commands(page: &str) -> Vec<(bool, String)> {
             (None, Some(runs)) if line.contains("vltava ") && !line.contains("vltava is ready") => {
                 found.push((runs, line.trim_start_matches("$ ").to_owned()));
             }
+            // It prepares a file for the next command.
+            (None, Some(true)) if line.starts_with("echo ") || line.starts_with("sed ") => {
+                found.push((true, line.to_owned()));
+            }
             (None, _) => {}
         }
     }

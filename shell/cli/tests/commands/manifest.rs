@@ -3,12 +3,13 @@
 use crate::security::node::{AS_ROOT, AUTHORIZER, BASE, Node, PLAIN, TIMEOUT, free_address, wait};
 use expect_test::{Expect, expect};
 
-const MANUAL: &str = include_str!("../../../../docs/manifests.md");
+const MANUAL: &str = include_str!("../../../../docs/topics.md");
 const OPEN: [&str; 3] = ["listeners=PLAINTEXT://ADDRESS\n", AUTHORIZER, "super.users=User:ANONYMOUS\n"];
 
-/// The manual's blocks in this language.
+/// The blocks in this language of the manual's section on manifests.
 fn blocks(language: &str) -> Vec<&'static str> {
-    MANUAL.split("```").skip(1).step_by(2).filter_map(|it| it.strip_prefix(language)?.strip_prefix('\n')).collect()
+    let (_, section) = MANUAL.split_once("\n## Manifests\n").expect("the page has this section");
+    section.split("```").skip(1).step_by(2).filter_map(|it| it.strip_prefix(language)?.strip_prefix('\n')).collect()
 }
 
 fn write_example(node: &Node) {

@@ -57,7 +57,8 @@ fn a_topic_accepts_only_records_of_its_subjects() {
     let registry = &free_address();
     let world = &World::with(&["--set", &format!("vltava.schema.registry.listen={registry}")]);
     run(world, "topic create orders");
-    let page = include_str!("../../../../docs/schema-validation.md");
+    let page = include_str!("../../../../docs/schemas.md");
+    let (_, page) = page.split_once("\n## Schema validation\n").expect("the page has this section");
     run(world, page.lines().find_map(|line| line.strip_prefix("vltava ")).expect("the page has a command"));
     check(world, order(b"", b"plain text"), "record 0: the value is invalid: it does not start with a magic byte");
     check(world, order(b"\0\0\0\0\x01", b""), "schema 1 is not registered under subject 'orders-value'");

@@ -1,4 +1,4 @@
-//! The routes of the JSON API. `docs/console.md` documents them.
+//! The routes of the JSON API. The crate's `API.md` documents them.
 
 mod acls;
 mod brokers;
@@ -154,7 +154,7 @@ mod tests {
 
     #[test]
     fn the_manual_lists_every_route_with_its_parameters() {
-        let manual = include_str!("../../../../docs/console.md");
+        let manual = include_str!("../../API.md");
         for route in ROUTES {
             let names: Vec<String> = route.parameters.split_whitespace().map(|name| format!("`{name}` ")).collect();
             let row = format!("| `{} {}` | {}|", route.method(), route.path, names.concat());

@@ -6,7 +6,7 @@ use vltava_client::{Bytes, Client, PartitionIndex, ProducerOptions, ProducerReco
 
 pub const DRILLS: &[Drill] = &[Drill {
     name: "copy-topic",
-    covers: &[("export.md", "Export and import a topic"), ("from-kafka.md", "Copying data")],
+    covers: &[("topics.md", "Export and import a topic"), ("from-kafka.md", "Copying data")],
     is_quick: true,
     run: copy,
 }];

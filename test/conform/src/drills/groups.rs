@@ -3,7 +3,7 @@
 use super::cluster::Cluster;
 use super::{Drill, Outcome, ensure};
 
-const PAGE: &str = "consumer-groups.md";
+const PAGE: &str = "consumer.md";
 
 pub const DRILLS: &[Drill] = &[Drill {
     name: "consumer-groups",

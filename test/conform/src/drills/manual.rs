@@ -136,7 +136,7 @@ mod tests {
     const PROCEDURE_PAGES: &[&str] = &[
         "tutorial.md",
         "topics.md",
-        "consumer-groups.md",
+        "consumer.md",
         "rack-awareness.md",
         "monitoring.md",
         "production.md",
@@ -144,14 +144,16 @@ mod tests {
         "restarts.md",
         "disks.md",
         "scaling.md",
-        "export.md",
         "upgrade.md",
         "disaster-recovery.md",
         "zookeeper.md",
         "from-kafka.md",
-        "from-managed-service.md",
-        "standby-region.md",
+        "mirroring.md",
     ];
+
+    /// The tests of shell/cli run the commands in these sections of topics.md. For profiles, they check the arguments.
+    const CLI_SECTIONS: &[&str] =
+        &["Profiles", "Write and read records", "Manifests", "Deletions and risky changes", "Apply at startup"];
 
     fn pages() -> Outcome<Vec<String>> {
         let entries = std::fs::read_dir(directory())?.collect::<Result<Vec<_>, _>>()?;
@@ -198,7 +200,8 @@ mod tests {
                 page == "production.md" && (heading.starts_with(char::is_numeric) || heading == "Start over")
             };
             for section in sections(&page)?.into_iter().filter(|section| !is_recipe(&section.heading)) {
-                let has_commands = PROCEDURE_PAGES.contains(&page.as_str()) && !section.commands.is_empty();
+                let is_cli = page == "topics.md" && CLI_SECTIONS.contains(&section.heading.as_str());
+                let has_commands = PROCEDURE_PAGES.contains(&page.as_str()) && !section.commands.is_empty() && !is_cli;
                 if (section.has_steps || has_commands) && !covered.contains(&(page.as_str(), section.heading.as_str()))
                 {
                     uncovered.push(format!("{page}: {}", section.heading));

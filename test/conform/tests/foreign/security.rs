@@ -107,7 +107,7 @@ fn every_client_authenticates_by_password_and_by_certificate() {
 #[ignore = "needs Java and kcat"]
 fn java_and_kcat_connect_with_the_settings_of_the_guide() {
     let broker = start("guide");
-    let page = include_str!("../../../../docs/client-security.md");
+    let page = include_str!("../../../../docs/clients.md");
     let page = page.replace("/etc/kafka", &broker.directory.to_string_lossy());
     let blocks: Vec<&str> = page.split("```").filter_map(|block| block.strip_prefix("properties")).collect();
     let [tls, mtls, sasl, kcat_tls, kcat_mtls, kcat_sasl] = blocks[..] else { panic!("the guide has other examples") };

@@ -13,6 +13,8 @@ fn blocks<'a>(page: &'a str, language: &str) -> Vec<&'a str> {
 
 #[test]
 fn every_rust_block_appears_verbatim_in_these_tests() {
+    // test/telemetry runs the examples of that section.
+    let (before_tracing, _) = security::PAGE.split_once("### Distributed tracing").expect("the page has this section");
     for (page, source) in [
         (include_str!("../../../../../docs/producer.md"), include_str!("clients.rs")),
         (
@@ -23,9 +25,8 @@ fn every_rust_block_appears_verbatim_in_these_tests() {
                 include_str!("../../../examples/blocking.rs")
             ),
         ),
-        (include_str!("../../../../../docs/share-consumer.md"), include_str!("share_consumer.rs")),
-        (include_str!("../../../../../docs/from-rdkafka.md"), include_str!("../../../examples/concurrent.rs")),
-        (security::PAGE, include_str!("security.rs")),
+        (include_str!("../../../../../docs/queues.md"), include_str!("share_consumer.rs")),
+        (before_tracing, include_str!("security.rs")),
     ] {
         let examples = blocks(page, "rust");
         assert!(!examples.is_empty());

@@ -8,7 +8,7 @@ use server::config::{Config, Options};
 use std::time::Instant;
 use vltava_client::{AdminConfig, Client, Error, Offset, ProducerOptions, ProducerRecord, RecordMetadata};
 
-pub const PAGE: &str = include_str!("../../../../../docs/client-security.md");
+pub const PAGE: &str = include_str!("../../../../../docs/clients.md");
 
 async fn send_securely(properties: &str, topic: &str) -> Result<RecordMetadata, Error> {
     let client = Client::new(AdminConfig::from_file(properties)?).await?;

@@ -317,6 +317,7 @@ endpoint, alerts, the Grafana dashboard and the `kind` of each [health check](mo
         page += "|---|---|---|---|---|\n";
         page.extend(metrics.iter().map(row));
     }
+    page += include_str!("notes.md");
     expect_test::expect_file![concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/metrics.md")].assert_eq(&page);
 }
 

@@ -5,7 +5,7 @@ use super::{check_read_only, move_applications, register, start_trio, wait_safe_
 use crate::drills::cluster::{Cluster, SETTINGS};
 use crate::drills::{Drill, Outcome, ensure, manual};
 
-const PAGE: &str = "from-managed-service.md";
+const PAGE: &str = "mirroring.md";
 /// With static keys, no broker looks for the credentials of its machine.
 const ENVIRONMENT: &str =
     "SSL_CERT_FILE=secure/authority.pem AWS_ACCESS_KEY_ID=drill AWS_SECRET_ACCESS_KEY=drill AWS_REGION=eu-central-1";

@@ -5,7 +5,7 @@ use super::{check_read_only, move_applications, register, start_trio, wait_safe_
 use crate::drills::cluster::Cluster;
 use crate::drills::{Drill, Outcome, ensure, manual};
 
-const PAGE: &str = "standby-region.md";
+const PAGE: &str = "mirroring.md";
 
 pub const DRILL: Drill = Drill {
     name: "mirror-standby-region",

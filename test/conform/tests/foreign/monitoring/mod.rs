@@ -104,7 +104,7 @@ fn prometheus_has_the_metrics_of_kafkas_dashboards_and_of_java_clients() {
     prometheus.expect("count(0 < kafka_network_socketserver_networkprocessoravgidlepercent < 1)", &[3.0]);
 
     let names = fs::read_to_string(home().join("cases/monitoring/dashboard-metrics.txt")).expect("the list exists");
-    let manual = manual();
+    let manual = include_str!("../../../../../docs/metrics.md");
     let (_, rest) = manual.split_once("### Panels without data").expect("the manual lists the exceptions");
     let exceptions: Vec<&str> = rest.split("\n#").next().unwrap_or_default().split('`').skip(1).step_by(2).collect();
     for name in names.lines().filter(|line| !line.is_empty() && !line.starts_with('#')) {

@@ -7,7 +7,7 @@ use conform_suite::{case, foreign, home};
 use std::process::Command;
 use std::time::Instant;
 
-const GUIDE: &str = include_str!("../../../../../docs/schema-clients.md");
+const GUIDE: &str = include_str!("../../../../../docs/schemas.md");
 
 #[test]
 #[ignore = "needs third-party clients"]

@@ -71,7 +71,7 @@ fn it_can_be_read_only_or_off() {
     let (_node, browser) = start(&[PLAINTEXT, "vltava.console.mode=read-only\n"]);
     browser.get("session").is(200, r#""read_only":true"#);
     browser.get("overview").is(200, "brokers");
-    let rows = include_str!("../../../../../../docs/console.md")
+    let rows = include_str!("../../../../../console/API.md")
         .lines()
         .filter_map(|line| line.strip_prefix("| `POST ")?.split('`').next());
     let changes: Vec<&str> = rows.filter(|path| !path.starts_with("sign-") && *path != "subject/check").collect();

@@ -99,7 +99,7 @@ fn sign_in_and_every_call_are_refused_from_any_remote_location() {
     assert!(node.read("log").contains(REFUSED));
 
     let alice = remote(&alice);
-    let rows = include_str!("../../../../../../docs/console.md").lines();
+    let rows = include_str!("../../../../../console/API.md").lines();
     let calls = rows.filter_map(|line| line.strip_prefix("| `")?.split('`').next()?.split_once(' '));
     let calls = Vec::from_iter(calls.filter(|(_, path)| *path != "session" && !path.starts_with("sign-")));
     assert!(calls.len() > 35, "{calls:?}");
