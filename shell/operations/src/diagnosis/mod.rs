@@ -1,6 +1,8 @@
 //! The rules of `vltava doctor` and the console's overview. A front end gathers [`Evidence`], and no rule does I/O.
 //!
 //! No rule advises removing a voter, a broker or a partition: no silence, however long, shows that a node will not return.
+//!
+//! A replica that a reassignment is adding does not make its partition under-replicated.
 
 mod addresses;
 mod evidence;

@@ -1,4 +1,6 @@
 //! Converts keys and values to and from JSON, with the schemas of a registry.
+//!
+//! A command keeps up to 40 MiB of parsed schemas.
 
 use super::cache::Cache;
 use super::client::RegistryClient;

@@ -1,4 +1,6 @@
 //! Share groups (KIP-932): membership, assignment, and the life cycle of their state in the share coordinator.
+//!
+//! Showing a group's offsets needs `Describe` on the group and the topics, and deleting the group `Delete` on it.
 
 mod assignor;
 mod command;
