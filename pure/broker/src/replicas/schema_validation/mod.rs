@@ -16,6 +16,8 @@
 //! `INVALID_RECORD` lists the index and reason of up to 1,000 records. A batch gets `MESSAGE_TOO_LARGE` if it
 //! decompresses to more than 64 MiB, or if its JSON takes more than 2.2 billion steps. Its records then pass in smaller
 //! batches.
+//!
+//! DescribeConfigs lists the settings of validation only where they are set.
 
 mod batch;
 mod refreshes;
