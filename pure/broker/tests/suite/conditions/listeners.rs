@@ -1,6 +1,6 @@
 //! A broker whose own requests work, but which others cannot reach.
 
-use super::{health, layout, logged, start, stop_reasons};
+use super::{controller, health, layout, logged, start, stop_reasons};
 use crate::brokers::Brokers;
 
 #[test]
@@ -38,4 +38,41 @@ fn a_client_listener_that_stops_accepting_is_reported_unless_brokers_never_reach
         warnings(Some(9102), 20_000).starts_with("broker 2 offers a listener OUTER at localhost:9102 that does not")
     );
     assert_eq!(warnings(None, 5_000), "");
+}
+
+#[test]
+fn a_client_listener_that_was_never_reached_is_reported_if_its_namesakes_respond() {
+    for (host, is_reported) in [("example.com", true), ("localhost", false)] {
+        let listeners = [1, 2, 3].map(|node| format!("PLAINTEXT://localhost:900{node},OUTER://{host}:910{node}"));
+        let own =
+            [(1, "listeners", &*listeners[0]), (2, "listeners", &*listeners[1]), (3, "listeners", &*listeners[2])];
+        let protocols = ("listener.security.protocol.map", "PLAINTEXT:PLAINTEXT,OUTER:PLAINTEXT");
+        let mut brokers = Brokers::start_with(3, 1, 1, &[protocols], &own);
+        brokers.sleep_ms(5_000);
+        brokers.blocked_port = Some(9103);
+        brokers.restart(1, &[0]);
+        brokers.sleep_ms(30_000);
+        let issues = brokers.health_issues(1).into_iter().map(|issue| issue.text).collect::<String>();
+        assert_eq!(issues.starts_with("broker 3 offers a listener OUTER"), is_reported, "{host}: {issues}");
+    }
+}
+
+/// Its own requests win it every election, but no voter can fetch from it.
+#[test]
+fn an_unreachable_voter_that_wins_elections_is_not_taken_for_a_controller() {
+    let mut brokers = start(&[]);
+    assert_eq!(controller(&mut brokers, 1), 1);
+    brokers.blocked_port = Some(9003);
+    brokers.kill(1);
+    brokers.sleep_ms(15_000);
+    for _ in 0..100 {
+        brokers.sleep_ms(200);
+        let issues = brokers.health_issues(2).into_iter().filter(|issue| issue.kind == "no_controller");
+        let text = issues.map(|issue| issue.text).collect::<String>();
+        assert!(text.contains("node 3 was elected, but does not respond to this node at localhost:9003"), "{text}");
+        assert!(health(&mut brokers, 3).contains(&"no_controller"));
+    }
+    brokers.blocked_port = None;
+    brokers.sleep_ms(10_000);
+    assert!([2, 3].iter().all(|node| !health(&mut brokers, *node).contains(&"no_controller")));
 }

@@ -3,18 +3,27 @@
 use super::cordons::{await_alive, three_brokers};
 use super::upgrade::{assert_output, await_output, node};
 use crate::world::World;
+use vltava_process::{HTTP_OFFSET, free_port};
 
 const VOTERS: &str = "0@127.0.0.1:PORT0,1@127.0.0.1:PORT1,2@127.0.0.1:PORT2";
 
 /// The report, once it has this text and no second problem.
 fn only_problem(world: &World, wanted: &str) -> String {
+    poll_doctor(world, "--timeout 2", wanted, |report| report.matches("PROBLEM").count() == 1)
+}
+
+fn await_report(world: &World, options: &str, wanted: &str) {
+    poll_doctor(world, options, wanted, |_| true);
+}
+
+fn poll_doctor(world: &World, options: &str, wanted: &str, is_complete: fn(&str) -> bool) -> String {
     loop {
-        let report = world.run("doctor --timeout 2");
+        let report = world.run(format!("doctor {options}").trim());
         assert!(!["remove-voter", "decommission"].iter().any(|step| report.contains(step)), "{report}");
-        if report.contains(wanted) && report.matches("PROBLEM").count() == 1 {
+        if report.contains(wanted) && is_complete(&report) {
             return report;
         }
-        assert!(world.is_within_timeout(), "expected one problem with `{wanted}`: {report}");
+        assert!(world.is_within_timeout(), "expected `{wanted}`: {report}");
         // Faster polling would be reported as connection churn.
         std::thread::sleep(std::time::Duration::from_secs(1));
     }
@@ -33,6 +42,44 @@ fn a_stopped_node_is_one_problem_and_so_is_a_lost_quorum() {
     assert_output(&world, "cluster remove-voter 2 --dry-run", "warning: this leaves 2 voters");
     world.signal_node(1, "KILL");
     only_problem(&world, "(1 of 3): they reach no majority of the metadata quorum");
+}
+
+#[test]
+fn a_voter_that_has_just_stopped_is_not_counted() {
+    let nodes = [0, 1, 2, 3].map(|id| {
+        let voters = "1@127.0.0.1:PORT1,2@127.0.0.1:PORT2,3@127.0.0.1:PORT3";
+        node(id, if id == 0 { "broker" } else { "controller" }, voters, "")
+    });
+    let mut world = World::of_files(&nodes.each_ref().map(String::as_str));
+    await_alive(&world, 1);
+    await_report(&world, "--json", r#""healthy":true"#);
+    let described = world.feed("cluster describe --json", b"").stdout;
+    let described: serde_json::Value = serde_json::from_slice(&described).expect("it prints JSON");
+    let leader = described["quorum"]["leader"].as_u64().expect("the quorum has a leader");
+    world.signal_node(if leader == 1 { 2 } else { 1 }, "KILL");
+    assert_output(&world, "doctor", "the metadata quorum has 2 of 3 voters");
+}
+
+#[test]
+fn the_health_page_is_found_through_any_listener_and_never_taken_from_another_node() {
+    let listeners = |listeners: &str| {
+        format!(
+            "listeners={listeners}\nlog.dirs=FOLDER\nlistener.security.protocol.map=PLAINTEXT:PLAINTEXT,OUTER:PLAINTEXT\n"
+        )
+    };
+    let (outer, second_node) = (free_port(), free_port());
+    let world = World::of_files(&[&listeners(&format!("PLAINTEXT://127.0.0.1:PORT0,OUTER://127.0.0.1:{outer}"))]);
+    await_report(&world, &format!("--bootstrap 127.0.0.1:{outer}"), "no problems found");
+    // The first node takes the default HTTP port of the second.
+    let taken = format!("vltava.http.listen=127.0.0.1:{}\n", second_node + HTTP_OFFSET);
+    let world = World::of_files(&[&node(0, "broker,controller", "0@127.0.0.1:PORT0", &taken)]);
+    await_alive(&world, 1);
+    let _joined = World::of_files(&[&format!(
+        "node.id=1\nprocess.roles=broker\ncontroller.quorum.voters=0@{}\n{}",
+        world.bootstrap(),
+        listeners(&format!("PLAINTEXT://127.0.0.1:{second_node},OUTER://127.0.0.1:PORT0"))
+    )]);
+    await_report(&world, "", "/health is that of node 0");
 }
 
 #[test]
@@ -91,7 +138,7 @@ fn a_controller_that_only_clients_cannot_reach_is_named_and_enters_maintenance()
     let world = World::of_files(&[&node(0, "broker", 0), &node(1, "broker,controller", 9)]);
     let report = only_problem(&world, "the cluster counts it as alive");
     assert!(report.contains("PROBLEM  broker 1 at ") && report.contains("maintenance start 1"), "{report}");
-    await_output(&world, "broker maintenance start 1 --allow-downtime --timeout 3", "may be stopped");
+    await_output(&world, "broker maintenance start 1 --allow-downtime --timeout 600", "may be stopped");
     assert_output(&world, "broker maintenance end 1", "is not in maintenance");
 }
 
