@@ -195,7 +195,7 @@ impl<D: Disk> Quorum<D> {
         if error.is_ok() {
             following.last_response_at = Some(now.at);
             following.deadline = deadline;
-            (self.lost_elections, self.deferrals_left) = (0, 0);
+            (self.lost_elections, self.deferrals_left, self.unreached_leader) = (0, 0, None);
             return true;
         }
         following.download = None;

@@ -391,6 +391,7 @@ impl<D: Disk> Quorum<D> {
             && high_watermark > leading.epoch_start
         {
             leading.confirmed = true;
+            self.unreached_leader = None;
             self.push(Output::BecameLeader { epoch });
         }
         self.settle_voters(now);

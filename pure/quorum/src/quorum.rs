@@ -85,6 +85,8 @@ pub struct Quorum<D: Disk = log::DynDisk> {
     pub(crate) deferrals_left: u8,
     /// When this node last started a pre-vote against a leader that it was following.
     pub(crate) suspected_at: Option<Instant>,
+    /// The last leader that this node was told to follow, and since when no leader has responded to it.
+    pub(crate) unreached_leader: Option<(NodeId, Instant)>,
     /// The last epoch whose leader has told this voter that it resigned.
     pub(crate) resigned_epoch: LeaderEpoch,
     /// A pre-vote of the current election was granted without a comparison of logs.
@@ -177,6 +179,7 @@ impl<D: Disk> Quorum<D> {
             lost_elections: 0,
             deferrals_left: DEFERRALS,
             suspected_at: None,
+            unreached_leader: None,
             resigned_epoch: LeaderEpoch::NONE,
             has_unchecked_pre_vote: false,
             probes: 0,
@@ -547,6 +550,7 @@ impl<D: Disk> Quorum<D> {
         self.leave(now);
         self.leader = Some(leader);
         self.leader_endpoint = endpoint;
+        self.unreached_leader = Some((leader, self.unreached_leader.map_or(now.at, |(_, since)| since)));
         self.role = Role::Follower(FollowerState::new(leader, now.at, self.config.fetch_timeout_ms));
         self.announce();
     }

@@ -104,6 +104,18 @@ impl<D: Disk> Quorum<D> {
         others.filter(|voter| now.at.ms_since(leading.fetched_at(voter)) > limit_ms).map(|voter| voter.id).collect()
     }
 
+    /// The last elected leader, if no leader has responded to this node for longer than the fetch timeout.
+    ///
+    /// A voter behind a firewall can win elections, because its own requests arrive. Nobody can fetch from it, so it resigns and
+    /// wins again. The others know a leader most of that time, but none that works.
+    #[must_use]
+    pub fn unreached_leader(&self, now: Now) -> Option<&Voter> {
+        let (leader, since) = self.unreached_leader?;
+        // This node does not fetch while it waits for its own disk.
+        let has_asked = self.storage.synced() >= self.storage.end();
+        self.storage.voters().get(leader).filter(|_| has_asked && now.at.ms_since(since) > self.config.fetch_timeout_ms)
+    }
+
     #[must_use]
     pub fn epoch(&self) -> LeaderEpoch {
         self.epoch

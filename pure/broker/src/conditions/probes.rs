@@ -6,12 +6,14 @@
 //! also counts as a wait, which gets that broker demoted before it leads anything.
 //!
 //! The inter-broker listener must return a request of several packets. Any other must accept a connection, because a broker has
-//! no credentials for it. Brokers often have no route to those by design, so one counts only after it has been reached.
+//! no credentials for it. Brokers often have no route to those by design, so one counts only after it has been reached, or
+//! the listener of that name on another broker has. The second rule also covers a listener that was blocked before this broker
+//! started.
 
 use crate::context::Context;
 use crate::interface::condition::{Awaited, Stall};
 use crate::interface::metrics::HealthIssue;
-use crate::interface::rpc::Address;
+use crate::interface::rpc::{Address, is_loopback};
 use crate::interface::security::PeerListener;
 use metadata::Broker;
 use std::collections::{BTreeMap, BTreeSet};
@@ -37,10 +39,20 @@ pub(crate) struct Probes {
 
 struct Listener {
     name: Text,
+    distance: Distance,
     /// Whether it must respond.
     counts: bool,
     is_in_flight: bool,
     last: Option<Attempt>,
+}
+
+/// A route to one listener suggests a route to those of its name that are no farther away.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Distance {
+    SameRack,
+    OtherRack,
+    /// It may lead into this broker's own container, so it says nothing about others, nor they about it.
+    Loopback,
 }
 
 #[derive(Clone, Copy)]
@@ -67,8 +79,9 @@ impl Probes {
         let mut due = Vec::new();
         for broker in probed {
             for (name, address) in addresses(context, broker) {
+                let distance = distance(context, broker, &address);
                 let (counts, target) = (address.side == PeerListener::Brokers, (broker.id, address));
-                let new = || Listener { name: name.clone(), counts, is_in_flight: false, last: None };
+                let new = || Listener { name: name.clone(), distance, counts, is_in_flight: false, last: None };
                 let listener = self.listeners.entry(target.clone()).or_insert_with(new);
                 if listener.is_due(context.now.at, image.lags(broker.id)) {
                     listener.is_in_flight = true;
@@ -85,6 +98,11 @@ impl Probes {
         let since = listener.last.filter(|last| last.failures > 0).map_or(now, |last| last.since);
         (listener.last, listener.is_in_flight) = (Some(Attempt { epoch: *epoch, at: now, failures, since }), false);
         listener.counts |= has_responded;
+        if has_responded && listener.distance != Distance::Loopback {
+            let (name, distance) = (listener.name.clone(), listener.distance);
+            let namesakes = self.listeners.values_mut().filter(|it| it.name == name && it.distance <= distance);
+            namesakes.for_each(|namesake| namesake.counts = true);
+        }
     }
 
     /// The demoted brokers that have just responded. Their client listeners are left to the warning, because a firewall may have
@@ -147,6 +165,14 @@ fn probed_brokers<'a>(context: &'a Context, failing: &BTreeSet<NodeId>) -> Vec<&
         .filter(|(at, broker)| *at < NEIGHBORS || image.lags(broker.id) || failing.contains(&broker.id))
         .map(|(_, it)| it)
         .collect()
+}
+
+fn distance(context: &Context, broker: &Broker, address: &Address) -> Distance {
+    match context.image.broker(context.node.id) {
+        _ if is_loopback(&address.host) => Distance::Loopback,
+        Some(own) if own.rack == broker.rack => Distance::SameRack,
+        _ => Distance::OtherRack,
+    }
 }
 
 fn addresses<'a>(context: &'a Context, broker: &'a Broker) -> impl Iterator<Item = (&'a Text, Address)> {

@@ -3,6 +3,7 @@
 use crate::context::Context;
 use crate::interface::Level;
 use crate::interface::metrics::HealthIssue;
+use crate::interface::rpc::is_loopback;
 use crate::requests::connections::Peer;
 use std::net::IpAddr;
 use types::Instant;
@@ -23,8 +24,9 @@ impl AdvertisedAddressCheck {
             return;
         };
         let Some((host, port)) = context.node.advertised.get(&listener.name) else { return };
-        let is_loopback = host == "localhost" || host.parse::<IpAddr>().is_ok_and(|ip| ip.is_loopback());
-        if is_loopback && let Some(text) = self.note(context.now.at, from, &format!("{host}:{port}")) {
+        if is_loopback(host)
+            && let Some(text) = self.note(context.now.at, from, &format!("{host}:{port}"))
+        {
             context.log(Level::Warn, text);
         }
     }

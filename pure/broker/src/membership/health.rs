@@ -49,12 +49,16 @@ impl Membership {
     }
 
     /// The health issues of the cluster and of this broker's membership.
-    pub fn health_issues(&self, context: &Context) -> Vec<HealthIssue> {
+    pub fn health_issues(&mut self, context: &Context) -> Vec<HealthIssue> {
         let mut found = self.zookeeper_issues(context);
         found.extend(super::staleness::health_issue(context));
         let may_be_election = self.had_controller_at.is_some_and(|at| context.now.at.ms_since(at) < ELECTION_MS);
         types::mark!("health-during-election", self.active_controller.is_none() && may_be_election);
-        if self.active_controller.is_none() && !may_be_election {
+        let unreached = self
+            .quorum()
+            .and_then(|quorum| quorum.unreached_leader(context.now))
+            .map(|it| format!("node {} was elected, but does not respond to this node at {}; ", it.id, it.endpoint));
+        if self.active_controller.is_none() && !may_be_election || unreached.is_some() {
             let in_zookeeper =
                 self.controller_host.as_ref().is_some_and(|controller_host| controller_host.store.is_zookeeper());
             let has_acls = context.settings.values.text("authorizer.class.name").is_some_and(|class| !class.is_empty());
@@ -67,7 +71,8 @@ impl Membership {
                     )
                 }
             };
-            found.push(HealthIssue::hinders("no_controller", format!("no active controller: {remedy}")));
+            let cause = unreached.unwrap_or_default();
+            found.push(HealthIssue::hinders("no_controller", format!("no active controller: {cause}{remedy}")));
         }
         if self.lifecycle.as_ref().is_some_and(|lifecycle| lifecycle.fenced) {
             let text = "this broker is fenced: its heartbeats do not reach the controller, or it has not caught up \

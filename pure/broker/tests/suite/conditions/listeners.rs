@@ -42,10 +42,18 @@ fn a_client_listener_that_stops_accepting_is_reported_unless_brokers_never_reach
 
 #[test]
 fn a_client_listener_that_was_never_reached_is_reported_if_its_namesakes_respond() {
-    for (host, is_reported) in [("example.com", true), ("localhost", false)] {
+    let cases = [
+        ("example.com", ["a", "a", "a"], true),
+        ("example.com", ["a", "b", "c"], true),
+        ("example.com", ["a", "a", "b"], false),
+        ("localhost", ["a", "a", "a"], false),
+    ];
+    for (host, racks, is_reported) in cases {
         let listeners = [1, 2, 3].map(|node| format!("PLAINTEXT://localhost:900{node},OUTER://{host}:910{node}"));
-        let own =
-            [(1, "listeners", &*listeners[0]), (2, "listeners", &*listeners[1]), (3, "listeners", &*listeners[2])];
+        let nodes = (1..).zip(listeners.iter().zip(racks));
+        let own = nodes
+            .flat_map(|(node, (listeners, rack))| [(node, "listeners", &**listeners), (node, "broker.rack", rack)]);
+        let own = Vec::from_iter(own);
         let protocols = ("listener.security.protocol.map", "PLAINTEXT:PLAINTEXT,OUTER:PLAINTEXT");
         let mut brokers = Brokers::start_with(3, 1, 1, &[protocols], &own);
         brokers.sleep_ms(5_000);
@@ -53,7 +61,7 @@ fn a_client_listener_that_was_never_reached_is_reported_if_its_namesakes_respond
         brokers.restart(1, &[0]);
         brokers.sleep_ms(30_000);
         let issues = brokers.health_issues(1).into_iter().map(|issue| issue.text).collect::<String>();
-        assert_eq!(issues.starts_with("broker 3 offers a listener OUTER"), is_reported, "{host}: {issues}");
+        assert_eq!(issues.contains("broker 3 offers a listener OUTER"), is_reported, "{host} {racks:?}: {issues}");
     }
 }
 
