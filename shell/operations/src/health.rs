@@ -5,8 +5,10 @@ use crate::session::AdminSession;
 use crate::text::name;
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+use tokio::time::Instant;
 use vltava_client::{
-    ErrorCode, NodeId, Overview, Partition, PartitionIndex, Quorum, QuorumReplica, Reassignment, Text, Topic,
+    Error, ErrorCode, NodeId, Overview, Partition, PartitionIndex, Quorum, QuorumReplica, Reassignment, Text, Topic,
     TopicPartition,
 };
 
@@ -17,12 +19,34 @@ const FREE_MIN_SHARE: u64 = 20;
 const FREE_MIN_BYTES: u64 = 10 << 30;
 /// A voter that has not fetched for longer counts as down.
 pub const SILENCE_MS_MAX: i64 = 3_000;
+const VOTER_POLL: Duration = Duration::from_millis(200);
 
 /// Whether a node has stopped fetching the metadata log. The leader's own last fetch is the time of its response.
 pub fn is_silent(quorum: &Quorum, replica: &QuorumReplica) -> bool {
     let leader = quorum.voters.iter().find(|voter| Some(voter.node) == quorum.leader);
     let Some(now) = leader.and_then(|leader| leader.last_fetch) else { return false };
     replica.last_fetch.is_none_or(|at| now.0.saturating_sub(at.0) > SILENCE_MS_MAX)
+}
+
+/// Describes the quorum again until each voter has either fetched since `first` or become silent. A voter that stopped a moment
+/// ago looks like a running one in a single description.
+pub async fn confirm_voters(session: &dyn AdminSession, first: Quorum) -> Result<Quorum, Error> {
+    let deadline = Instant::now() + 2 * Duration::from_millis(SILENCE_MS_MAX.unsigned_abs());
+    let mut latest = first.clone();
+    loop {
+        let is_known = |voter: &QuorumReplica| {
+            let is_unchanged = first.voters.iter().any(|it| (it.node, it.last_fetch) == (voter.node, voter.last_fetch));
+            !is_unchanged
+                || voter.last_fetch.is_none()
+                || Some(voter.node) == latest.leader
+                || is_silent(&latest, voter)
+        };
+        if latest.voters.iter().all(is_known) || Instant::now() >= deadline {
+            return Ok(latest);
+        }
+        tokio::time::sleep(VOTER_POLL).await;
+        latest = session.client().quorum().await?;
+    }
 }
 
 /// The effective `min.insync.replicas` of these topics, and why some are missing, if any is.

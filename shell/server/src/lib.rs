@@ -21,6 +21,7 @@ pub use broker::{
     stored_damaged_replicas, stored_topic_ids,
 };
 pub use network::service;
+pub use observability::http::NODE_ID_HEADER;
 pub use observability::startup_task::StartupTask;
 pub use observability::{diagnostics, extension, logging};
 pub use offline::inspect;

@@ -15,7 +15,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use vltava_client::{Error, NodeId, StopReason};
 
-const RELAY_TIMEOUT: Duration = Duration::from_secs(3);
+/// For a request that a reachable broker responds to at once.
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(3);
 /// The health issues for which a broker objects to its own stop, and `stuck`, which hides them.
 const UNFINISHED: [&str; 7] = [
     "starting",
@@ -148,6 +149,13 @@ pub async fn reasons(
     }
     let relayed = all(unreachable.keys().map(|node| relayed_reasons(session, *node))).await;
     for ((node, error), relayed) in unreachable.iter().zip(relayed) {
+        // It may only have paused, and its own check knows more than its health page.
+        if relayed.is_ok()
+            && let Response::Reasons(reasons) = request(session, vec![*node], *node).await?
+        {
+            found.extend(reasons);
+            continue;
+        }
         others.extend(relayed.is_ok().then_some(*node));
         found.extend(relayed.unwrap_or_else(|why| {
             let message = format!("it does not respond: {error}; asking through another broker failed too: {why}");
@@ -162,7 +170,7 @@ pub async fn reasons(
 
 /// The unfinished work of a broker that this host cannot reach, from the `/health` that another broker relays.
 async fn relayed_reasons(session: &dyn AdminSession, node: NodeId) -> Result<Vec<Reason>, String> {
-    let relayed = tokio::time::timeout(RELAY_TIMEOUT, session.client().diagnostics(Some(node))).await;
+    let relayed = tokio::time::timeout(RESPONSE_TIMEOUT, session.client().diagnostics(Some(node))).await;
     match relayed.map_err(|_| "timed out")? {
         Ok(it) if it.node == node => unfinished(node, &it.health).ok_or_else(|| "it withheld its health".to_owned()),
         Ok(it) => Err(format!("node {} responds at its address", it.node)),
@@ -205,6 +213,10 @@ enum Response {
 }
 
 async fn request(session: &dyn AdminSession, nodes: Vec<NodeId>, broker: NodeId) -> Result<Response, OperationError> {
+    // The check observes the cluster for a while, so only a cheaper request can show soon that a broker is unreachable.
+    if tokio::time::timeout(RESPONSE_TIMEOUT, session.client().node_conditions(broker)).await.is_err() {
+        return Ok(Response::Unreachable(Error::TimedOut { problem: None }));
+    }
     let found = match session.client().stop_reasons(nodes, broker).await {
         Err(Error::Unsupported) => return Ok(Response::Unsupported),
         Err(error) if error.code().is_none() => return Ok(Response::Unreachable(error)),

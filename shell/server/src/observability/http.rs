@@ -23,6 +23,7 @@ use axum::response::{IntoResponse, Response};
 use axum::routing::get;
 use base64ct::{Base64, Encoding};
 use broker::sasl::Digest;
+use broker::types::NodeId;
 use broker::types::memory::Budget;
 use broker::{HealthIssue, MetricsSnapshot};
 use std::collections::BTreeSet;
@@ -38,8 +39,12 @@ pub(super) const RESPONSE_MAX: Duration = Duration::from_secs(2);
 /// A check of whether the node may stop asks the controller twice.
 const STOP_CHECK_MAX: Duration = Duration::from_secs(15);
 
+/// Names the node on `/health`. Where ports are forwarded, a client may reach another node than it expects.
+pub const NODE_ID_HEADER: &str = "vltava-node-id";
+
 /// The sources of metrics and health checks.
 pub struct Sources {
+    pub node: NodeId,
     pub shards: Vec<Mailbox>,
     pub budget: Arc<Budget>,
     pub memory: Arc<NetworkMemory>,
@@ -89,8 +94,9 @@ pub async fn serve(at: Endpoint, sources: Arc<Sources>) {
     let Endpoint { listener, tls, password, extension } = at;
     let more = extension.map_or_else(Router::new, |(build, addresses, audit)| build(&addresses, sources.view(audit)));
     let budget = sources.budget.clone();
+    let node = [(NODE_ID_HEADER, sources.node.to_string())];
     let router = Router::new()
-        .route("/health", get(health_page))
+        .route("/health", get(|sources: State<Arc<Sources>>| async { (node, health_page(sources).await) }))
         .route("/health/live", get(liveness_page))
         .route("/health/can-stop", get(stop_page))
         .with_state(sources.clone())

@@ -11,6 +11,7 @@ use crate::runtime::shard::ZooKeeperHandle;
 use crate::security::tls;
 use crate::storage::disk::Root;
 use crate::zookeeper::metadata_store;
+use broker::types::NodeId;
 use broker::types::memory::Budget;
 use std::pin::Pin;
 use std::sync::Arc;
@@ -23,6 +24,7 @@ const METADATA_DIR_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The tasks of the background thread.
 pub(super) struct BackgroundThread {
+    pub node: NodeId,
     pub watchdog: Arc<Watchdog>,
     pub metadata_dir: Option<Arc<Root>>,
     pub http: Option<http::Endpoint>,
@@ -59,6 +61,7 @@ impl BackgroundThread {
                 let clients = move || self.doors.current().outward.link_tls.values().cloned().collect();
                 tokio::task::spawn_local(tls::keep(self.tls_listeners, clients));
                 let sources = Arc::new(http::Sources {
+                    node: self.node,
                     shards: self.shards,
                     budget: self.budget,
                     memory: self.memory,

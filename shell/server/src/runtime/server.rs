@@ -77,6 +77,7 @@ impl Server {
         prepared: startup::Prepared,
     ) -> Result<Server, String> {
         let startup::Prepared {
+            node,
             listeners,
             addresses,
             peer,
@@ -133,6 +134,7 @@ impl Server {
         let mut frontend = Some(Frontend { listeners, placement, signals: config.signals });
         let (sender, events) = threads::channel();
         let background = BackgroundThread {
+            node,
             watchdog,
             metadata_dir,
             http,

@@ -33,6 +33,7 @@ const SHARD_BYTES_MIN: usize = 128 << 20;
 
 /// A node that is ready to run.
 pub(super) struct Prepared {
+    pub node: NodeId,
     /// The separate controller listener, if any, comes last.
     pub listeners: Vec<TcpListener>,
     pub addresses: Vec<SocketAddr>,
@@ -143,6 +144,7 @@ pub(super) fn prepare(config: &mut Config) -> Result<Prepared, String> {
     let with_metadata = present.iter().find(|disk| broker::has_metadata(std::slice::from_ref(*disk)));
     let metadata_dir = with_metadata.or(present.first()).map(LocalDisk::identity);
     Ok(Prepared {
+        node: booted.node_id,
         listeners,
         addresses,
         peer,

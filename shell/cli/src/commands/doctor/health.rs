@@ -11,7 +11,7 @@ use std::time::Duration;
 use terminal::session::Session;
 use tokio::net::TcpStream;
 use tokio::time::timeout;
-use vltava_client::{Broker, Resource};
+use vltava_client::{Broker, Config, Resource};
 
 const SETTING: &str = "vltava.http.listen";
 /// The default HTTP port is the first listener's port plus this.
@@ -35,7 +35,8 @@ pub async fn read(session: &Session, broker: &Broker, node: &mut Node, time_limi
     node.configs = configs.map_err(|error| format!("{skipped}: cannot read its configs ({error})"))?;
     // Only Vltava brokers have this setting.
     let Some(setting) = node.configs.iter().find(|config| config.name == SETTING) else { return Ok(()) };
-    let page = read_page(broker, setting.value.as_deref(), time_limit).await;
+    let first_port = first_listener_port(&node.configs, broker.port);
+    let page = read_page(broker, first_port, setting.value.as_deref(), time_limit).await;
     let (status, page) = page.map_err(|why| format!("{skipped}: {why}"))?;
     let added = added_by(status, &page, node.issues.as_deref());
     node.issues.get_or_insert_default().extend(added);
@@ -45,18 +46,37 @@ pub async fn read(session: &Session, broker: &Broker, node: &mut Node, time_limi
 /// A broker's `/health`, or why it cannot be read.
 async fn read_page(
     broker: &Broker,
+    first_port: u16,
     setting: Option<&str>,
     time_limit: Duration,
 ) -> Result<(StatusCode, String), String> {
     if setting.is_some_and(|set| set.starts_with("https://")) {
         return Err("/health uses HTTPS, which this command does not support".to_owned());
     }
-    let (host, port) = health_address(&broker.host, broker.port, setting)
+    let (host, port) = health_address(&broker.host, first_port, setting)
         .ok_or_else(|| format!("{SETTING} names no port for /health"))?;
     match timeout(time_limit, fetch_health(&host, port)).await.unwrap_or_else(|_| Err("timed out".into())) {
-        Ok((StatusCode::UNAUTHORIZED, _)) => Err("/health requires vltava.http.password".to_owned()),
-        page => page.map_err(|error| format!("cannot reach http://{host}:{port}/health ({error})")),
+        Ok((StatusCode::UNAUTHORIZED, ..)) => Err("/health requires vltava.http.password".to_owned()),
+        Ok((_, Some(other), _)) if other != broker.node.to_string() => {
+            Err(format!("http://{host}:{port}/health is that of node {other}"))
+        }
+        Ok((status, _, page)) => Ok((status, page)),
+        Err(error) => Err(format!("cannot reach http://{host}:{port}/health ({error})")),
     }
+}
+
+/// The port of the first listener for clients. If `reached` is no listener's own port, then ports are forwarded, and it stands in.
+fn first_listener_port(configs: &[Config], reached: u16) -> u16 {
+    let list = |name: &str| {
+        let value = configs.iter().find(|config| config.name == name).and_then(|config| config.value.as_deref());
+        value.unwrap_or_default().split(',').map(str::trim)
+    };
+    let ports = Vec::from_iter(list("listeners").filter_map(|listener| {
+        let (name, address) = listener.split_once("://")?;
+        let is_for_clients = !list("controller.listener.names").any(|it| it.eq_ignore_ascii_case(name));
+        address.rsplit_once(':')?.1.parse::<u16>().ok().filter(|_| is_for_clients)
+    }));
+    if ports.contains(&reached) { ports[0] } else { reached }
 }
 
 /// The address of the health endpoint, given the value of `vltava.http.listen`.
@@ -75,16 +95,21 @@ fn health_address(host: &str, port: u16, setting: Option<&str>) -> Option<(Strin
     }
 }
 
-async fn fetch_health(host: &str, port: u16) -> Result<(StatusCode, String), Box<dyn Error + Send + Sync>> {
+/// The status, the node that responded if it names itself, and the page.
+async fn fetch_health(
+    host: &str,
+    port: u16,
+) -> Result<(StatusCode, Option<String>, String), Box<dyn Error + Send + Sync>> {
     let stream = TcpStream::connect((host, port)).await?;
     let (mut sender, connection) = hyper::client::conn::http1::handshake(TokioIo::new(stream)).await?;
     let driver = tokio::spawn(connection);
     let request = Request::get("/health").header(HOST, format!("{host}:{port}")).body(Empty::<Bytes>::new())?;
     let response = sender.send_request(request).await?;
     let status = response.status();
+    let node = response.headers().get(server::NODE_ID_HEADER).and_then(|id| id.to_str().ok()).map(str::to_owned);
     let body = Limited::new(response.into_body(), RESPONSE_BYTES_MAX).collect().await?.to_bytes();
     driver.abort();
-    Ok((status, String::from_utf8_lossy(&body).into_owned()))
+    Ok((status, node, String::from_utf8_lossy(&body).into_owned()))
 }
 
 /// The lines `kind: text` that are not `known`. Older releases do not escape the page, so a line may be part of an id.

@@ -4,7 +4,7 @@ use super::probe::Prober;
 use super::{health, workload};
 use operations::conditions::Conditions;
 use operations::diagnosis::{Cluster, Evidence, Fault, Node};
-use operations::health::{Health, moves};
+use operations::health::{Health, confirm_voters, moves};
 use std::collections::BTreeMap;
 use terminal::error::CliError;
 use terminal::session::{Session, all};
@@ -38,6 +38,10 @@ pub async fn gather(prober: &Prober<'_>, bootstrap: &[(String, u16)], found: &mu
     let (has_controller, before) = (Node::any_has_controller(&nodes) != Some(false), session.client.wall());
     let quorum = if has_controller { Some(session.client.quorum().await) } else { None };
     let skew_ms = quorum.iter().flatten().find_map(|quorum| clock_skew_ms(quorum, before, session.client.wall()));
+    let quorum = match quorum {
+        Some(Ok(first)) => Some(confirm_voters(&session, first).await),
+        other => other,
+    };
     let has_controller = !matches!(quorum, None | Some(Err(vltava_client::Error::TimedOut { .. })));
     // Listed before and after the metadata, because a move may start or end in between.
     let mut moving = if has_controller { moves(&session).await } else { BTreeMap::new() };
