@@ -1,6 +1,6 @@
 //! Log errors. The replica maps them to Kafka error codes and goes offline on fatal ones.
 
-use crate::{DiskError, ErrorKind, names};
+use crate::{DiskError, ErrorKind};
 use record::Invalid;
 use std::fmt;
 use types::{ErrorCode, Offset};
@@ -11,8 +11,8 @@ pub enum Error {
     Full(DiskError),
     /// The disk failed: the log must not be used any more.
     Failed(DiskError),
-    /// A file is corrupt: the log must not be used any more.
-    Corrupt { path: String, position: u64, why: String },
+    /// A file is corrupt, or a segment's file has vanished: the log must not be used any more.
+    Corrupt { path: FilePath, position: u64, why: String },
     /// A batch has a valid checksum, but its records cannot be decoded. Only the request fails; the log stays online.
     Unreadable { offset: Offset, why: Invalid },
     /// A producer error, with the error code to return.
@@ -49,14 +49,9 @@ impl Error {
         matches!(self, Error::Corrupt { .. } | Error::Failed(DiskError { kind: ErrorKind::NotFound, .. }))
     }
 
-    /// The base offset of the segment in the partition directory `folder` whose file is corrupt or has vanished.
-    pub(crate) fn damaged_segment(&self, folder: &str) -> Option<Offset> {
-        let (Error::Corrupt { path, .. } | Error::Failed(DiskError { kind: ErrorKind::NotFound, message: path })) =
-            self
-        else {
-            return None;
-        };
-        names::parse(path.rsplit_once(&format!("{folder}/"))?.1).map(|(base, _)| base)
+    /// The base offset of the segment whose file is corrupt or has vanished.
+    pub(crate) fn damaged_segment(&self) -> Option<Offset> {
+        if let Error::Corrupt { path, .. } = self { path.segment } else { None }
     }
 
     pub(crate) fn refused(code: ErrorCode, message: String) -> Error {
@@ -96,3 +91,37 @@ impl fmt::Display for Error {
 }
 
 impl std::error::Error for Error {}
+
+/// The full path of a corrupt file. It reads like a string, and knows its segment, which the next recovery inspects.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct FilePath {
+    text: Box<str>,
+    segment: Option<Offset>,
+}
+
+impl FilePath {
+    pub(crate) fn of_segment(base: Offset, text: String) -> FilePath {
+        FilePath { text: text.into(), segment: Some(base) }
+    }
+}
+
+/// A file that belongs to no segment.
+impl<T: Into<String>> From<T> for FilePath {
+    fn from(text: T) -> FilePath {
+        FilePath { text: text.into().into(), segment: None }
+    }
+}
+
+impl std::ops::Deref for FilePath {
+    type Target = str;
+
+    fn deref(&self) -> &str {
+        &self.text
+    }
+}
+
+impl fmt::Display for FilePath {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.text)
+    }
+}

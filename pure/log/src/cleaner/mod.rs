@@ -224,7 +224,7 @@ impl<D: Disk> CleanJob<D> {
     }
 
     fn open(&self, base: Offset) -> Result<D::File, Error> {
-        Ok(self.disk.open(&names::path(&self.identity.folder, base, names::LOG), Open::Read)?)
+        self.partition_dir().open(base, names::LOG, Open::Read)
     }
 
     /// The index of the source with the first dirty offset.
@@ -275,7 +275,7 @@ impl<D: Disk> CleanJob<D> {
 
     fn corrupt(&self, header: &Header, why: record::Invalid) -> Error {
         Error::Corrupt {
-            path: self.disk.describe(&self.identity.folder),
+            path: self.disk.describe(&self.identity.folder).into(),
             position: 0,
             why: format!("the batch at offset {}: {why}", header.base_offset),
         }

@@ -26,7 +26,8 @@ impl<D: Disk> Log<D> {
         let keep = self.segment_of(end.plus(-1)) + 1;
         if self.segments[keep - 1].damage.is_some() {
             let why = "the log cannot be truncated to a damaged segment".to_owned();
-            return Err(Error::Corrupt { path: self.describe_segment(end.plus(-1)), position: 0, why });
+            let path = log_path(Self::partition_dir(&self.disk, &self.identity), self.segments[keep - 1].base);
+            return Err(Error::Corrupt { path, position: 0, why });
         }
         // A damaged header would move the cut.
         if end > first {

@@ -99,7 +99,7 @@ impl Audit {
         damaged: Option<&BTreeSet<Offset>>,
     ) -> Result<Audit, Error> {
         let (dir, summary) = (recovery.partition_dir(), evidence.summary);
-        let size = |base| dir.disk.open(&names::path(dir.path, base, names::LOG), Open::Read)?.length();
+        let size = |base| Ok::<_, Error>(dir.open(base, names::LOG, Open::Read)?.length()?);
         let sizes = contents.segments.iter().map(|base| Ok((*base, size(*base)?))).collect::<Result<_, Error>>()?;
         let has_failed = summary.is_some_and(|summary| summary.is_interrupted);
         let certainty = match (exact_summary(evidence).is_some(), damaged.is_some()) {

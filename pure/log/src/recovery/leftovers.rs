@@ -151,12 +151,11 @@ fn finish_swap<D: Disk>(
 
 /// The offset after the last batch of a segment file.
 pub(crate) fn end_offset<D: Disk>(dir: PartitionDir<'_, D>, base: Offset, suffix: &str) -> Result<Offset, Error> {
-    let path = names::path(dir.path, base, suffix);
-    let file = dir.disk.open(&path, Open::Read)?;
+    let file = dir.open(base, suffix, Open::Read)?;
     let length = u32::try_from(file.length()?).unwrap_or(u32::MAX);
     let mut scan = Scan::new(&file, 0, length);
     let mut end = base;
-    while let Some(found) = scan.next().map_err(|stop| stop.into_error(|| dir.disk.describe(&path)))? {
+    while let Some(found) = scan.next().map_err(|stop| stop.into_error(|| dir.describe(base, suffix)))? {
         end = found.header.next_offset();
     }
     Ok(end)

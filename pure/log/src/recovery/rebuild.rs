@@ -54,7 +54,7 @@ impl<D: Disk> Log<D> {
         self.epochs.mark_unconfirmed(Offset(i64::MIN));
         let mut after = self.segments.first().map_or(self.start, |segment| segment.base);
         for segment in self.segments.iter().filter(|segment| segment.bytes > 0) {
-            let file = dir.disk.open(&names::path(dir.path, segment.base, names::LOG), Open::Read)?;
+            let file = dir.open(segment.base, names::LOG, Open::Read)?;
             let mut scan = segment.scan(&file, 0);
             while let Some(found) = scan.next().map_err(|stop| stop.into_error(|| log_path(dir, segment.base)))? {
                 let header = &found.header;
@@ -143,7 +143,7 @@ impl<D: Disk> Log<D> {
         }
         let Segment { base, created, changed, has_aborted, aborted_digest, names_synced, .. } = *old;
         let mut new = Segment { changed, has_aborted, aborted_digest, names_synced, ..Segment::new(base, created) };
-        let file = dir.disk.open(&names::path(dir.path, base, names::LOG), Open::Read)?;
+        let file = dir.open(base, names::LOG, Open::Read)?;
         // It verifies the checksums, because a damaged timestamp would expire the segment.
         let mut reader = BatchReader::new(&file, old.bytes);
         while let Some((header, _)) = reader.next().map_err(|stop| stop.into_error(|| log_path(dir, base)))? {

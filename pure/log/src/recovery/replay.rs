@@ -147,7 +147,7 @@ impl<D: Disk> Log<D> {
         }
         let dir = PartitionDir { disk: &self.disk, path: &self.identity.folder };
         for (at, segment) in self.segments.iter().enumerate().skip(first).filter(|(_, it)| it.bytes > 0) {
-            let file = dir.disk.open(&names::path(dir.path, segment.base, names::LOG), Open::Read)?;
+            let file = dir.open(segment.base, names::LOG, Open::Read)?;
             let mut scan = segment.scan(&file, if at == first { found.position } else { 0 });
             while let Some(found) = scan.next().map_err(|stop| stop.into_error(|| log_path(dir, segment.base)))? {
                 if found.header.base_offset >= offsets.end || found.header.producer_id == producer {

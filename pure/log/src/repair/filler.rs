@@ -196,7 +196,7 @@ impl<D: Disk> Filler<'_, D> {
     /// Passes each intact transactional batch of a segment, and for a marker whether it commits.
     fn visit_transactions(&self, base: Offset, visit: &mut dyn FnMut(Header, Option<bool>)) -> Result<(), Error> {
         let dir = self.recovery.partition_dir();
-        let file = dir.disk.open(&names::path(dir.path, base, names::LOG), Open::Read)?;
+        let file = dir.open(base, names::LOG, Open::Read)?;
         let own = self.holes.iter().filter(|hole| hole.segment == base);
         let damaged =
             Vec::from_iter(own.map(|it| DamagedRange { bytes: it.bytes.clone(), offsets: it.offsets.clone() }));

@@ -5,9 +5,9 @@ use crate::epochs::KnownEpochs;
 use crate::segment::damage::DamagedRange;
 use crate::segment::fingerprints::{FOREIGN, Head};
 use crate::segment::list::Digest;
-use crate::segment::{PartitionDir, txn_index};
+use crate::segment::{PartitionDir, log_path, txn_index};
 use crate::state::Generation;
-use crate::{Disk, DiskFile, DynDisk, Error, ErrorKind, Log, Open, names};
+use crate::{Disk, DiskFile, DynDisk, Error, Log, Open, names};
 use std::sync::Arc;
 use types::Offset;
 
@@ -43,7 +43,6 @@ struct Version {
 /// Verifies one piece of a segment.
 pub struct Scrub<D: Disk = DynDisk> {
     pub disk: D,
-    path: String,
     cursor: ScrubCursor,
     version: Version,
     place: Place,
@@ -105,27 +104,18 @@ impl<D: Disk> Scrub<D> {
     }
 
     fn verify(&self, place: &mut Place) -> Result<(), Error> {
-        let corrupt = |position: u32, why| Error::Corrupt {
-            path: self.disk.describe(&self.path),
-            position: position.into(),
-            why,
-        };
-        let file = match self.disk.open(&self.path, Open::Read) {
-            Err(error) if error.kind == ErrorKind::NotFound => {
-                return Err(corrupt(0, "the file is missing".to_owned()));
-            }
-            opened => opened?,
-        };
+        let (dir, base) = (PartitionDir { disk: &self.disk, path: &self.directory }, self.version.base);
+        let corrupt = |position: u32, why| Error::Corrupt { path: log_path(dir, base), position: position.into(), why };
+        let file = dir.open(base, names::LOG, Open::Read)?;
         let length = file.length()?;
         if length < self.bytes.into() {
             return Err(corrupt(0, format!("the file has {length} bytes instead of {}", self.bytes)));
         }
         if place.position == 0 && self.aborted_digest != 0 {
-            let dir = PartitionDir { disk: &self.disk, path: &self.directory };
-            txn_index::read_verified(dir, self.version.base, self.aborted_digest)?;
+            txn_index::read_verified(dir, base, self.aborted_digest)?;
         }
         let mut walk = Walk::new((&file, self.bytes), self.limit, &self.epochs.all, *place).expecting(self.digest);
-        if place.position == 0 && self.head.contradicts(&walk.head(self.version.base)) {
+        if place.position == 0 && self.head.contradicts(&walk.head(base)) {
             return Err(corrupt(0, FOREIGN.to_owned()));
         }
         while walk.place.position - self.place.position < PIECE_BYTES {
@@ -153,7 +143,6 @@ impl<D: Disk> Log<D> {
         let within = cursor.within.filter(|(known, _)| *known == version);
         Some(Scrub {
             disk: self.disk.clone(),
-            path: names::path(&self.identity.folder, segment.base, names::LOG),
             cursor,
             version,
             place: within.map_or(Place::start_of(segment.base), |(_, place)| place),

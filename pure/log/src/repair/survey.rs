@@ -301,7 +301,7 @@ impl<D: Disk> Surveyor<'_, D> {
     /// Returns false if the rest of the log is to be cut off.
     fn walk(&mut self, base: Offset, next: Option<Offset>, digest: Digest) -> Result<bool, Error> {
         let dir = self.recovery.partition_dir();
-        let file = dir.disk.open(&names::path(dir.path, base, names::LOG), Open::Read)?;
+        let file = dir.open(base, names::LOG, Open::Read)?;
         let length = u32::try_from(file.length()?).unwrap_or(u32::MAX);
         if has_legacy_messages(&file, 0)? {
             let why = "message formats 0 and 1 cannot be repaired".to_owned();

@@ -12,7 +12,7 @@ pub(crate) mod rewritten;
 pub(crate) mod scan;
 pub(crate) mod txn_index;
 
-use crate::{Disk, DiskFile, Error, Open, names};
+use crate::{Disk, DiskFile, Error, ErrorKind, FilePath, Open, names};
 use damage::Damage;
 use fingerprints::Head;
 use index::{Entry, Index, OffsetEntry, TimeEntry};
@@ -73,6 +73,23 @@ impl<D> Clone for PartitionDir<'_, D> {
 
 impl<D> Copy for PartitionDir<'_, D> {}
 
+impl<D: Disk> PartitionDir<'_, D> {
+    /// The full path of a file of the segment at `base`.
+    pub(crate) fn describe(self, base: Offset, suffix: &str) -> FilePath {
+        FilePath::of_segment(base, self.disk.describe(&names::path(self.path, base, suffix)))
+    }
+
+    /// Opens a file that the segment at `base` must have, so that its absence is damage to that segment.
+    pub(crate) fn open(self, base: Offset, suffix: &str, how: Open) -> Result<D::File, Error> {
+        self.disk.open(&names::path(self.path, base, suffix), how).map_err(|error| match error.kind {
+            ErrorKind::NotFound => {
+                Error::Corrupt { path: self.describe(base, suffix), position: 0, why: "the file is missing".to_owned() }
+            }
+            ErrorKind::Full | ErrorKind::AlreadyExists | ErrorKind::TooManyFiles | ErrorKind::Failed => error.into(),
+        })
+    }
+}
+
 impl<F> Segment<F> {
     pub(crate) fn head(&self) -> Head {
         if self.bytes > 0 { self.head } else { Head::empty(self.base) }
@@ -116,7 +133,7 @@ impl<F: DiskFile> Segment<F> {
     /// Opens the `.log` file unless it is open. `Open::Create` creates it if it does not exist.
     pub(crate) fn open<D: Disk<File = F>>(&mut self, dir: PartitionDir<'_, D>, how: Open) -> Result<&F, Error> {
         if self.file.is_none() {
-            self.file = Some(dir.disk.open(&names::path(dir.path, self.base, names::LOG), how)?);
+            self.file = Some(dir.open(self.base, names::LOG, how)?);
         }
         Ok(self.file.as_ref().expect("it was just opened"))
     }
@@ -234,7 +251,7 @@ impl<F: DiskFile> Segment<F> {
         dir: PartitionDir<'_, D>,
         holds: impl Fn(&OffsetEntry) -> bool,
     ) -> Result<Option<OffsetEntry>, Error> {
-        Ok(floor(&self.offsets, dir, self.base, names::INDEX, holds)?)
+        floor(&self.offsets, dir, self.base, names::INDEX, holds)
     }
 
     /// The last entry of the time index that satisfies `holds`.
@@ -243,12 +260,12 @@ impl<F: DiskFile> Segment<F> {
         dir: PartitionDir<'_, D>,
         holds: impl Fn(&TimeEntry) -> bool,
     ) -> Result<Option<TimeEntry>, Error> {
-        Ok(floor(&self.times, dir, self.base, names::TIMEINDEX, holds)?)
+        floor(&self.times, dir, self.base, names::TIMEINDEX, holds)
     }
 }
 
-pub(crate) fn log_path<D: Disk>(dir: PartitionDir<'_, D>, base: Offset) -> String {
-    dir.disk.describe(&names::path(dir.path, base, names::LOG))
+pub(crate) fn log_path<D: Disk>(dir: PartitionDir<'_, D>, base: Offset) -> FilePath {
+    dir.describe(base, names::LOG)
 }
 
 /// The first batch of a scan that begins at an index entry, if there is one. A damaged entry could skip records.
@@ -268,7 +285,7 @@ pub(crate) fn first_batch<D: Disk>(
         Err(Stop::Bad { why, .. }) => why.to_string(),
         Err(Stop::Disk(error)) => return Err(error.into()),
     };
-    let index = dir.disk.describe(&names::path(dir.path, base, names::INDEX));
+    let index = dir.describe(base, names::INDEX);
     let why = format!(
         "{found}, but {index} expects offset {offset} there. If the index is the damaged file, delete it and restart the \
          node to rebuild it"
@@ -282,9 +299,9 @@ fn floor<D: Disk, E: Entry>(
     base: Offset,
     suffix: &str,
     holds: impl Fn(&E) -> bool,
-) -> crate::DiskResult<Option<E>> {
+) -> Result<Option<E>, Error> {
     let file = match index.needs_file(&holds) {
-        true => Some(dir.disk.open(&names::path(dir.path, base, suffix), Open::Read)?),
+        true => Some(dir.open(base, suffix, Open::Read)?),
         false => None,
     };
     Ok(index.count_while(file.as_ref(), holds)?.1)
@@ -297,8 +314,7 @@ fn trim_index<D: Disk, E: Entry>(
     suffix: &str,
     holds: impl Fn(&E) -> bool,
 ) -> Result<(), Error> {
-    let path = names::path(dir.path, base, suffix);
-    let file = if index.written() > 0 { Some(dir.disk.open(&path, Open::Write)?) } else { None };
+    let file = if index.written() > 0 { Some(dir.open(base, suffix, Open::Write)?) } else { None };
     let (kept, newest) = index.count_while(file.as_ref(), holds)?;
     if index.truncate(kept, newest)
         && let Some(file) = file

@@ -130,7 +130,7 @@ pub(crate) fn read_verified<D: Disk>(
     if begins_with(&entries, expected) || !dir.disk.exists(&names::path(dir.path, base, names::LOG)) {
         return Ok(entries);
     }
-    let path = dir.disk.describe(&names::path(dir.path, base, names::TXNINDEX));
+    let path = dir.describe(base, names::TXNINDEX);
     Err(Error::Corrupt { path, position: 0, why: "its entries have changed".to_owned() })
 }
 
@@ -236,28 +236,21 @@ impl<D: Disk> Log<D> {
 
 /// A `.txnindex` that is read in blocks, so that a fetch does not pay for the whole file.
 struct IndexFile<'a, D: Disk> {
-    disk: &'a D,
-    path: String,
+    dir: PartitionDir<'a, D>,
+    base: Offset,
     file: D::File,
     bytes: u64,
 }
 
 impl<'a, D: Disk> IndexFile<'a, D> {
     fn open(dir: PartitionDir<'a, D>, base: Offset) -> Result<IndexFile<'a, D>, Error> {
-        let path = names::path(dir.path, base, names::TXNINDEX);
-        let file = match dir.disk.open(&path, Open::Read) {
-            Err(error) if error.kind == ErrorKind::NotFound => {
-                let why = "the file is missing".to_owned();
-                return Err(Error::Corrupt { path: dir.disk.describe(&path), position: 0, why });
-            }
-            opened => opened?,
-        };
+        let file = dir.open(base, names::TXNINDEX, Open::Read)?;
         let bytes = file.length()?;
         if bytes > BYTES_MAX as u64 {
             let why = "the file exceeds the maximum transaction index size".to_owned();
-            return Err(Error::Corrupt { path: dir.disk.describe(&path), position: BYTES_MAX as u64, why });
+            return Err(Error::Corrupt { path: dir.describe(base, names::TXNINDEX), position: BYTES_MAX as u64, why });
         }
-        Ok(IndexFile { disk: dir.disk, path, file, bytes })
+        Ok(IndexFile { dir, base, file, bytes })
     }
 
     fn blocks(&self) -> u64 {
@@ -270,7 +263,7 @@ impl<'a, D: Disk> IndexFile<'a, D> {
         let read = self.file.read_at(start, &mut buffer)?;
         let decode = |(at, entry): (usize, &[u8])| {
             Aborted::decode(entry).ok_or_else(|| Error::Corrupt {
-                path: self.disk.describe(&self.path),
+                path: self.dir.describe(self.base, names::TXNINDEX),
                 position: start + (at * ENTRY_BYTES) as u64,
                 why: "invalid transaction index entry".to_owned(),
             })
