@@ -82,6 +82,8 @@ pub(crate) struct Audit {
     is_compacted: bool,
     pub summary: Option<Summary>,
     pub list: SegmentList,
+    /// Otherwise `list` was made from the summary and the files.
+    pub has_stored_list: bool,
     pub certainty: Certainty,
     /// The log must reach this offset.
     pub required_end: Offset,
@@ -116,7 +118,8 @@ impl Audit {
             serves_damaged: damaged.is_some(),
             is_compacted: recovery.config.cleanup.compact,
             summary,
-            list: summary.map(|it| it.segment_list(list, (dir, &sizes), evidence.is_final)).unwrap_or_default(),
+            list: summary.map(|it| it.segment_list(list, &contents.segments)).unwrap_or_default(),
+            has_stored_list: !list.0.is_empty(),
             certainty,
             required_end: match certainty {
                 Certainty::Exact | Certainty::Closed | Certainty::Outdated => required_end(recovery, evidence),
@@ -163,8 +166,8 @@ impl Audit {
         matches!(self.certainty, Certainty::Exact | Certainty::Closed)
     }
 
-    /// Whether the sizes contradict a summary of an earlier release, which does not say where.
-    fn has_unlocated_change(&self) -> bool {
+    /// Whether the list was made from the files, because release 0.4 stored none.
+    pub(crate) fn lacks_sizes(&self) -> bool {
         self.was_closed() && self.list.0.iter().any(|listed| listed.bytes.is_none() && !listed.is_suspect)
     }
 
@@ -233,7 +236,7 @@ impl Audit {
             return fail(base, "the log had no such segment when it was closed");
         }
         // A segment may be newer than the list.
-        let may_be_unlisted = self.certainty == Certainty::Outdated || self.has_unlocated_change();
+        let may_be_unlisted = self.certainty == Certainty::Outdated || self.lacks_sizes();
         let lost = contents.orphans.iter().copied().filter(|_| may_be_unlisted).find(|base| {
             let next = contents.segments.iter().find(|next| *next > base);
             // A power loss can keep a new segment's index without its log file.
@@ -347,10 +350,6 @@ impl Audit {
         let is_binding = self.is_repairable || matches!(self.certainty, Certainty::Closed | Certainty::Failed);
         if is_binding && is_unchanged && end != summary.end || self.certainty == Certainty::Exact && end > summary.end {
             return Err(loss(dir, last, 0, &format!("the log ends at offset {end}, but ended at {}", summary.end)));
-        }
-        if self.has_unlocated_change() && !log.has_damaged_segment() {
-            let what = "this or later segments were removed, added or replaced while the node was stopped";
-            return Err(loss(dir, summary.first, 0, what));
         }
         self.check_fingerprints(dir, log)?;
         self.check_active_bytes(log)

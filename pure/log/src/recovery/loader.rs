@@ -173,9 +173,13 @@ impl<'a, D: Disk> Loader<'a, D> {
                 return Ok(false);
             }
         }
-        match next.filter(|next| self.log.end < *next) {
-            Some(next) => self.cross_gap(current, next),
-            None => Ok(true),
+        match next {
+            Some(next) if self.log.end < next => self.cross_gap(current, next),
+            // Only a list could tell which of the two is the stale one.
+            Some(next) if self.log.end > next && self.audit.lacks_sizes() => {
+                Err(audit::loss(self.dir, current.segment.base, 0, "it overlaps the next segment"))
+            }
+            Some(_) | None => Ok(true),
         }
     }
 

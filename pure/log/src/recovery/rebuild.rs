@@ -91,7 +91,8 @@ impl<D: Disk> Log<D> {
                 self.rebuild_indexes(at, report)?;
             }
         }
-        if audit.confirms_sealed() && !matches(self) {
+        // Without a stored list, nothing shows that other segments explain the difference.
+        if (audit.confirms_sealed() || !audit.has_stored_list) && !matches(self) {
             sealed.clone().try_for_each(|at| self.rebuild_indexes(at, report))?;
         }
         Ok(())

@@ -1,15 +1,14 @@
 //! What a log directory's state file keeps about a log, so that recovery can detect damage.
 //!
-//! It also has sums over the segments, because earlier releases store no segment list and go by those.
+//! The [`SegmentList`] beside it describes each segment. Release 0.4 stored a summary without one, so the sizes of its sealed
+//! segments are unknown at the first start, and recovery checks that each ends where the next begins.
 
 use crate::checkpoint::{HEX_FIELD_BYTES, push_hex_field};
 use crate::epochs::Epochs;
-use crate::recovery::leftovers;
+use crate::segment::Segment;
 use crate::segment::fingerprints::Fingerprint;
 use crate::segment::list::Listed;
-use crate::segment::{PartitionDir, Segment};
-use crate::{Disk, Log, SegmentList, names};
-use std::collections::BTreeMap;
+use crate::{Disk, Log, SegmentList};
 use types::{LeaderEpoch, Offset, Timestamp};
 
 const VERSION: &str = "3";
@@ -116,37 +115,16 @@ impl Summary {
         fields.next().is_none().then_some(summary)
     }
 
-    /// `stored`, if that was written with this summary. Otherwise the files make the list, with their sizes if the sums confirm those.
-    pub(crate) fn segment_list<D: Disk>(
-        &self,
-        stored: &SegmentList,
-        (dir, sizes): (PartitionDir<'_, D>, &BTreeMap<Offset, u64>),
-        is_final: bool,
-    ) -> SegmentList {
+    /// `stored`, if that was written with this summary. Otherwise the `files` make the list, without the sizes of the sealed ones.
+    pub(crate) fn segment_list(&self, stored: &SegmentList, files: &[Offset]) -> SegmentList {
         let bounds = stored.0.first().zip(stored.0.last()).map(|(first, last)| (first.base, last.base, last.end));
         if bounds == Some((self.first, self.active, self.end)) {
             return stored.clone();
         }
-        let sealed = self.first.min(self.active)..self.active;
-        let mut files = BTreeMap::from_iter((!sealed.is_empty()).then_some((self.first, 0)));
-        files.extend(sizes.range(sealed));
-        let is_confirmed =
-            |files: &BTreeMap<Offset, u64>| Layout::of(files.iter().map(|it| (*it.0, *it.1))) == self.sealed;
-        if is_final && !is_confirmed(&files) {
-            // The sources of a compaction may have come back beside its output.
-            let (mut kept, mut end) = (files.clone(), self.first);
-            kept.retain(|base, _| {
-                let is_kept = *base >= end;
-                end = end.max(leftovers::end_offset(dir, *base, names::LOG).unwrap_or(end));
-                is_kept
-            });
-            files = Some(kept).filter(is_confirmed).unwrap_or(files);
-        }
-        let (is_known, ends) = (is_confirmed(&files), files.keys().skip(1).chain([&self.active]));
-        let sealed = files.iter().zip(ends).map(|((base, bytes), end)| Listed {
-            bytes: u32::try_from(*bytes).ok().filter(|_| is_known),
-            ..Listed::unknown(*base, *end)
-        });
+        let mut bases = Vec::from_iter((self.first < self.active).then_some(self.first));
+        bases.extend(files.iter().filter(|base| self.first < **base && **base < self.active));
+        let ends = bases.iter().skip(1).chain([&self.active]);
+        let sealed = bases.iter().zip(ends).map(|(base, end)| Listed::unknown(*base, *end));
         let mut active = Listed { bytes: Some(self.active_bytes), ..Listed::unknown(self.active, self.end) };
         (active.head.first, active.max_timestamp) = (self.fingerprints[1], self.active_max_timestamp);
         let mut list = Vec::from_iter(sealed.chain([active]));
@@ -201,6 +179,8 @@ pub struct Evidence {
 }
 
 /// A digest of the base offsets and sizes of segments. Empty ones do not count, because they may have no file.
+///
+/// It is only written. Nothing stops release 0.4 from starting on these files, and it would take other sums for a loss.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 struct Layout {
     bytes: u64,
@@ -263,7 +243,6 @@ impl<D: Disk> Log<D> {
             first,
             active: active.base,
             end: self.end,
-            // With the size that a damaged segment should have, an earlier release finds the loss too.
             sealed: Layout::of(
                 (0..sealed.len()).map(|at| self.listed(at)).map(|it| (it.base, it.bytes.unwrap_or(u32::MAX).into())),
             ),

@@ -134,9 +134,8 @@ fn a_second_copy_that_deletes_nothing_brings_back_no_segment() {
     let closed = writer.close();
     copy.extend(files(&writer.disk));
     let killed = Checkpoint::of(&writer.log, false);
-    let of_earlier_release = Checkpoint { list: SegmentList::default(), ..closed.clone() };
     let expected = View::of(&mut writer.log).unwrap();
-    for checkpoint in [closed, killed, of_earlier_release] {
+    for checkpoint in [closed, killed] {
         let (mut log, report) = checkpoint.recover(&disk_with(&copy), config(), Trust::PowerLost).unwrap();
         assert!(report.notes.iter().any(|note| note.contains("had already removed")), "{:?}", report.notes);
         assert!(scrub_error(&log).is_none() && View::of(&mut log).unwrap() == expected);
@@ -206,6 +205,56 @@ fn a_second_copy_does_not_append_the_segments_of_a_deleted_topic() {
     let (checkpoint, mut copy) = (writer.close(), files(&deleted.disk));
     copy.extend(files(&writer.disk));
     assert_eq!(View::of(&mut checkpoint.serve(&disk_with(&copy), Trust::Stopped).unwrap()), View::of(&mut writer.log));
+}
+
+#[test]
+fn a_log_without_a_segment_list_opens_whole() {
+    for (ending, is_replicated) in
+        [Ending::Stopped, Ending::Killed].into_iter().flat_map(|it| [(it, false), (it, true)])
+    {
+        let subject = Subject::new(ending);
+        let mut checkpoint = Checkpoint { list: SegmentList::default(), ..subject.checkpoint.clone() };
+        checkpoint.evidence.is_only_replica = !is_replicated;
+        checkpoint.evidence.committed_offset = is_replicated.then_some(checkpoint.recovery_point);
+        for trust in [subject.trust, Trust::PowerLost] {
+            let (mut log, report) = checkpoint.recover(&disk_with(&subject.files), config(), trust).unwrap();
+            assert_eq!((report.cut_bytes, &report.notes[..]), (0, &[][..]));
+            assert!(scrub_error(&log).is_none() && View::of(&mut log).unwrap() == subject.view);
+        }
+    }
+}
+
+#[test]
+fn a_damaged_time_index_is_rebuilt_without_a_segment_list() {
+    for ending in [Ending::Stopped, Ending::Killed] {
+        let mut subject = Subject::new(ending);
+        let listed = std::mem::take(&mut subject.checkpoint.list);
+        let with_list =
+            Subject { checkpoint: Checkpoint { list: listed, ..subject.checkpoint.clone() }, ..Subject::new(ending) };
+        for path in subject.with_suffix(".timeindex") {
+            for (_, bytes) in subject.damages(path).into_iter().filter(|(damage, _)| *damage == "truncated") {
+                let mut files = subject.files.clone();
+                files.extend(bytes.map(|bytes| (path.clone(), bytes)));
+                assert!(subject.is_handled(&files, &[path]) || !with_list.is_handled(&files, &[path]), "{path}");
+            }
+        }
+    }
+}
+
+#[test]
+fn a_second_copy_without_a_segment_list_is_reported() {
+    let mut writer = Writer::new(1);
+    writer.update(50, 5);
+    let mut copy = files(&writer.disk);
+    for _ in 0..3 {
+        writer.update(20, 5);
+        writer.compact();
+    }
+    let checkpoint = Checkpoint { list: SegmentList::default(), ..writer.close() };
+    copy.extend(files(&writer.disk));
+    let disk = disk_with(&copy);
+    assert!(checkpoint.recover(&disk, config(), Trust::Stopped).is_err_and(|error| error.is_damage()));
+    assert!(files(&disk) == copy);
 }
 
 #[test]
