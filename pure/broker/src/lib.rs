@@ -71,7 +71,7 @@ pub use metadata::acl;
 pub use metadata::condition::MAINTENANCE_WAIT;
 pub use metadata::config;
 pub use metadata::config::Settings;
-pub use metadata::{Image, names, remote_storage, zookeeper};
+pub use metadata::{Image, names, remote_storage, upgrade, zookeeper};
 pub use metadata_repair::MetadataRepair;
 pub use probe::{
     MemberRequest, api_versions_request, cluster_id_request, read_cluster_id, read_member_request,

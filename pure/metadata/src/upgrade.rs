@@ -3,6 +3,9 @@
 //! Nodes register the highest level they support as the feature `vltava.version`. The finalized level rises only when the
 //! operator asks, so rollback stays possible until then. It is stored in `cluster_state`, never as a feature record.
 //!
+//! This build runs beside the previous release, at any level. A cluster of an older one is upgraded with all nodes stopped, and
+//! keeps its level until it is finalized. Releases 0.1 and 0.2 stored no level, so theirs is inferred from the metadata.
+//!
 //! To gate a new feature, raise `LATEST` once per release, declare a `Capability` and call `image.require(CAPABILITY)?` before
 //! the first write. Metadata needs only an arm in `required_by`, which every decision of the controller passes through.
 
@@ -15,7 +18,7 @@ use crate::{
     Broker, GroupProtocol, Image, MetadataVersion, Record, Refused, cluster_state, condition, remote_storage,
     schema_validation,
 };
-use types::Text;
+use types::{ErrorCode, Text};
 
 /// The feature under which levels are registered, described and finalized.
 pub const FEATURE: &str = "vltava.version";
@@ -28,6 +31,8 @@ pub const FIRST_RELEASE: i16 = 1;
 pub const SECOND_RELEASE: i16 = 2;
 /// The highest level of this build. From level 3 on, every node enforces the gate.
 pub const LATEST: i16 = 6;
+/// The highest level of release 0.5 (96c3b75c), the oldest that may run beside this build.
+const PREVIOUS_RELEASE: i16 = 5;
 /// The first level that runs beside Kafka, and covers everything that Kafka 4.4 may have enabled.
 const LIVE_MIGRATION: i16 = 3;
 
@@ -257,7 +262,7 @@ impl Broker {
         level_of(|name| self.feature_max(name))
     }
 
-    pub(crate) fn declares_level(&self) -> bool {
+    fn declares_level(&self) -> bool {
         self.feature_max(FEATURE).is_some()
     }
 
@@ -312,6 +317,21 @@ pub fn check_node(node: &str, supported: i16, finalized: i16) -> Result<(), Refu
         "{node} supports {FEATURE} {supported} at most, but the cluster is finalized at {finalized}, which cannot be rolled \
          back. Install a newer release on the node, or remove its {LEVEL_MAX} setting."
     )
+}
+
+/// Refuses to run beside a Vltava node of a release before the previous one, given its ApiVersions response. A newer node can
+/// report a low level too (`LEVEL_MAX`), but unlike the old ones it lists its own APIs on request.
+pub fn check_peer(node: &str, feature_max: impl Fn(&str) -> Option<i16>, lists_own_apis: bool) -> Result<(), Refused> {
+    let is_old = is_vltava(&feature_max) && level_of(&feature_max) < PREVIOUS_RELEASE && !lists_own_apis;
+    if is_old { Err(refuse_old_release(node)) } else { Ok(()) }
+}
+
+pub(crate) fn refuse_old_release(node: &str) -> Refused {
+    let message = format!(
+        "{node} runs Vltava 0.4 or older, and this release can only run beside 0.5 or newer. Upgrade the cluster to 0.5 \
+         first, or stop all old nodes before starting this release"
+    );
+    Refused::new(ErrorCode::UNSUPPORTED_VERSION, message)
 }
 
 /// Refuses records that a cluster at this level must not write, unless they finalize a sufficient level themselves.

@@ -74,9 +74,8 @@ impl IsrCheck<'_> {
     /// Whether it has all records that are committed or may have been committed in earlier epochs.
     fn is_in(&self, follower: &Progress) -> bool {
         let has_all = follower.log_end >= self.high_watermark && follower.log_end >= self.leading.epoch_start;
-        // Otherwise its election would undo a DeleteRecords. Early releases report the new offset only with their next records.
-        let has_polled = follower.polled_at > follower.fetched_at.map(|at| at.plus_ms(self.leading.lag_max_ms));
-        let has_deleted = follower.log_start >= self.start || follower.log_start == Offset::NONE || has_polled;
+        // Otherwise its election would undo a DeleteRecords.
+        let has_deleted = follower.log_start >= self.start || follower.log_start == Offset::NONE;
         types::mark!(
             "joining-follower-lacks-deletion",
             follower.fetched_at.is_some() && has_all && follower.eligible && !has_deleted

@@ -10,7 +10,7 @@ use crate::generated::{BrokerRegistrationChangeRecord, ProducerIdsRecord, Record
 use crate::image::{Broker, Image, Partition};
 use crate::snapshot::{METADATA_VERSION, broker_record, feature_record};
 use crate::upgrade;
-use crate::{GroupProtocol, MetadataVersion, Refused};
+use crate::{MetadataVersion, Refused};
 use types::{ErrorCode, NodeId, ProducerId, Text};
 
 /// The size of the producer id block that a broker is allocated.
@@ -64,7 +64,7 @@ pub(super) fn register(
     }
     let initial_level = finalize::initial_level(image, settings, broker);
     let mut records = first_features(image, settings, initial_level.unwrap_or_else(|| upgrade::local_level(settings)));
-    // The first level is never stored: the second release may still take the cluster past it, and would not update it.
+    // The first level is never stored, because it is what a cluster without evidence of another has.
     records.extend(initial_level.filter(|level| *level > upgrade::FIRST_RELEASE).map(upgrade::level_record));
     // Only once, so that a restart neither resets a changed password nor restores a deleted user.
     if image.feature(METADATA_VERSION).is_none() && image.users().credentials().next().is_none() {
@@ -91,12 +91,13 @@ fn check(image: &Image, registration: &Registration, previous: Option<&Broker>) 
         let message = format!("Another running process is registered as broker {}.", broker.id);
         return Err(Refused::new(ErrorCode::DUPLICATE_BROKER_REGISTRATION, message));
     }
+    if broker.is_early_release() {
+        return Err(upgrade::refuse_old_release(&format!("Broker {}", broker.id)));
+    }
     if image.has_run_vltava() && broker.is_vltava() {
         upgrade::check_node(&format!("Broker {}", broker.id), broker.supported_level(), image.finalized_level())?;
     }
-    // An older release runs a cluster that Kafka created with these features, and rejects the groups' requests.
-    let is_exempt = |name: &str| broker.is_early_release() && GroupProtocol::of_feature(name).is_some();
-    for (name, level) in image.features().filter(|(name, _)| !is_exempt(name)) {
+    for (name, level) in image.features() {
         let range = broker.features.iter().find(|(supported, _, _)| supported == name);
         let (low, high) = range.map_or((0, 0), |(_, low, high)| (*low, *high));
         if !(low..=high).contains(&level) {

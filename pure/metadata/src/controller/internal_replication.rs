@@ -22,10 +22,6 @@ const FAULT_TOLERANT: usize = 3;
 
 /// The reassignments that bring internal topics to their configured replication factor.
 pub(super) fn plan(image: &Image, settings: &Settings) -> Vec<Reassignment> {
-    // An older controller would not record the operator's choice, and a rolling upgrade is no time to move data.
-    if !image.alive_brokers().all(Broker::declares_level) {
-        return Vec::new();
-    }
     let brokers: Vec<&Broker> = image.brokers().filter(|broker| takes_replicas(image, broker)).collect();
     let mut planned = Vec::new();
     for (name, setting) in TOPICS {

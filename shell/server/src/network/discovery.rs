@@ -141,6 +141,19 @@ pub fn refuse_outdated_controllers(config: &Config) -> Result<(), String> {
     in_parallel(peers(config), LOOKUP_MAX, refusal).pop().map_or(Ok(()), Err)
 }
 
+/// Refuses to start beside a Vltava release that is too old, before anything is written.
+pub fn refuse_outdated_peers(config: &Config) -> Result<(), String> {
+    let security = config.join_security.clone();
+    let refusal = move |node: &Address| {
+        // A client would retry a refused connection until its timeout.
+        connect(node).ok()?;
+        let versions = with_client(node, &security, async |_, versions| Ok(versions)).ok()?;
+        let feature_max = |name: &str| versions.features.features.get(name).map(|feature| feature.supported.1);
+        broker::upgrade::check_peer(&node.to_string(), feature_max, versions.lists_own_apis).err()
+    };
+    in_parallel(peers(config), LOOKUP_MAX, refusal).pop().map_or(Ok(()), |refused| Err(refused.message))
+}
+
 /// Refuses to join a cluster that this release cannot run. A node that has a metadata log checks that instead.
 pub fn refuse_unsupported_cluster(config: &Config) -> Result<(), String> {
     if has_metadata_log(config) {

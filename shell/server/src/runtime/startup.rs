@@ -59,6 +59,7 @@ pub(super) fn prepare(config: &mut Config) -> Result<Prepared, String> {
         discovery::wait_for_zookeeper(&zookeeper.servers);
     }
     discovery::refuse_outdated_controllers(config)?;
+    discovery::refuse_outdated_peers(config)?;
     discovery::refuse_unsupported_cluster(config)?;
     discovery::refuse_running_node_id(config)?;
     let running_id = discovery::running_cluster_id(config)?;

@@ -283,7 +283,8 @@ fn ca(cluster: &mut Cluster) -> Outcome {
 fn from_release(cluster: &mut Cluster) -> Outcome {
     start_secured_by(cluster, &releases::binary("9a06232", &cluster.site.options)?)?;
     (1..=3).for_each(|id| cluster.define(id, &on(id, SERVE)));
-    roll(cluster, &[1, 2, 3])?;
+    cluster.stop_all()?;
+    cluster.start_all()?;
     // A node whose files are generated now works with the others.
     cluster.run("rm -r secure-3")?;
     cluster.run(

@@ -1,8 +1,8 @@
-//! Drills for rolling upgrade, rollback and finalization from each earlier release.
+//! Drills for rolling upgrade and rollback with the previous release, and for the upgrade of a stopped cluster from each older one.
 
 use super::cluster::{Cluster, SETTINGS, voter_command};
 use super::{Drill, Outcome, ensure, releases, tiering};
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 const PAGE: &str = "upgrade.md";
 const UPGRADE: &[(&str, &str)] = &[
@@ -11,20 +11,36 @@ const UPGRADE: &[(&str, &str)] = &[
     (PAGE, "Rollback"),
     ("restarts.md", "Rolling restart without maintenance"),
 ];
+const PREVIOUS: &str = "96c3b75c";
 
 pub const DRILLS: &[Drill] = &[
     Drill { name: "upgrade-6bb0077", covers: UPGRADE, is_quick: false, run: from_level_1 },
-    Drill { name: "upgrade-9a06232", covers: UPGRADE, is_quick: false, run: |cluster| upgrade(cluster, "9a06232") },
-    Drill { name: "upgrade-f2c0cdb", covers: UPGRADE, is_quick: false, run: |cluster| upgrade(cluster, "f2c0cdb") },
+    Drill { name: "upgrade-9a06232", covers: UPGRADE, is_quick: false, run: |it| upgrade_stopped(it, "9a06232") },
+    Drill { name: "upgrade-f2c0cdb", covers: UPGRADE, is_quick: false, run: |it| upgrade_stopped(it, "f2c0cdb") },
     Drill { name: "upgrade-574ba19a", covers: UPGRADE, is_quick: false, run: from_level_4 },
-    Drill { name: "upgrade-96c3b75c", covers: UPGRADE, is_quick: true, run: from_level_5 },
+    Drill { name: "upgrade-96c3b75c", covers: UPGRADE, is_quick: true, run: rolling_with_bucket },
+    Drill { name: "upgrade-96c3b75c-at-level-3", covers: UPGRADE, is_quick: false, run: rolling_from_level_3 },
     Drill { name: "internal-topics", covers: &[(PAGE, "Repair an internal topic")], is_quick: false, run: repair },
 ];
+
+/// A binary, and the flags that its nodes get.
+struct Release {
+    binary: PathBuf,
+    flags: &'static str,
+}
+
+impl Release {
+    fn install(&self, cluster: &mut Cluster, id: u16) -> Outcome {
+        cluster.define(id, &(voter_command(id) + self.flags));
+        cluster.node(id)?.binary.clone_from(&self.binary);
+        Ok(())
+    }
+}
 
 fn from_level_1(cluster: &mut Cluster) -> Outcome {
     cluster.has_all_features = false;
     cluster.settings = "offsets.topic.num.partitions=3".to_owned();
-    upgrade(cluster, "6bb0077")?;
+    upgrade_stopped(cluster, "6bb0077")?;
     // Transactions, ACLs, users and quotas must work from here on.
     cluster.settings = SETTINGS.to_owned();
     (1..=3).try_for_each(|id| cluster.restart(id))?;
@@ -34,32 +50,52 @@ fn from_level_1(cluster: &mut Cluster) -> Outcome {
 }
 
 fn from_level_4(cluster: &mut Cluster) -> Outcome {
-    upgrade_with_bucket(cluster, "574ba19a", ("vltava broker maintenance start 1 --wait", "needs vltava.version 5"))
+    add_bucket(cluster);
+    upgrade_stopped(cluster, "574ba19a")?;
+    cluster.wait_output("vltava bucket verify --from file://bucket", "restorable")
 }
 
-fn from_level_5(cluster: &mut Cluster) -> Outcome {
-    let gated = "vltava topic create protected --config vltava.deletion.protection=true";
-    upgrade_with_bucket(cluster, "96c3b75c", (gated, "6 is required"))
+fn add_bucket(cluster: &mut Cluster) {
+    cluster.settings += &format!("vltava.remote.storage.url=file://bucket\n{}", tiering::SETTINGS);
+}
+
+fn upgrade_stopped(cluster: &mut Cluster, commit: &str) -> Outcome {
+    let (old, new) = start_release(cluster, commit, "")?;
+    // 6bb0077 checkpoints log start offsets only periodically, so killing it below would undo the history's DeleteRecords.
+    cluster.restart(3)?;
+
+    // Mistake: a rolling upgrade. The node is refused, and continues on its old release.
+    cluster.stop(&[1])?;
+    cluster.refuse(&voter_command(1), "runs Vltava 0.4 or older")?;
+    cluster.start_all()?;
+    cluster.verify()?;
+
+    // Interruption: one node crashes instead of stopping.
+    cluster.stop(&[1, 2])?;
+    cluster.kill(3)?;
+    (1..=3).try_for_each(|id| new.install(cluster, id))?;
+    cluster.start_all()?;
+    cluster.verify()?;
+    use_features(cluster)?;
+    finalize(cluster, &old)
 }
 
 /// Until the upgrade is finalized, each release must read what the other has written, also in the bucket.
-fn upgrade_with_bucket(cluster: &mut Cluster, commit: &str, (gated, refusal): (&str, &str)) -> Outcome {
-    cluster.settings += &format!("vltava.remote.storage.url=file://bucket\n{}", tiering::SETTINGS);
-    let (old, new) = start_release(cluster, commit)?;
+fn rolling_with_bucket(cluster: &mut Cluster) -> Outcome {
+    add_bucket(cluster);
+    let (old, new) = start_release(cluster, PREVIOUS, "")?;
     (1..=3).try_for_each(|id| switch(cluster, id, &new))?;
     let status = cluster.documented("cluster upgrade$")?;
     cluster.wait_output(&status, "\nready")?;
-    cluster.refuse(gated, refusal)?;
+    cluster.refuse("vltava topic create protected --config vltava.deletion.protection=true", "6 is required")?;
     cluster.change_metadata()?;
 
     // Interruption: all nodes crash, and two come back rolled back.
     (1..=3).try_for_each(|id| cluster.kill(id))?;
-    for id in 1..=2 {
-        cluster.node(id)?.binary = old.clone();
-    }
+    (1..=2).try_for_each(|id| old.install(cluster, id))?;
     cluster.start_all()?;
     cluster.wait("a clean report", |cluster| cluster.step("doctor"))?;
-    for binary in [&old, &new] {
+    for binary in [&old.binary, &new.binary] {
         cluster.wait_output(&format!("'{}' bucket verify --from file://bucket", binary.display()), "restorable")?;
     }
 
@@ -69,27 +105,23 @@ fn upgrade_with_bucket(cluster: &mut Cluster, commit: &str, (gated, refusal): (&
     cluster.wait_output(&status, "\nfinalized")
 }
 
-/// Starts and populates three nodes of a release. Returns its binary and the current one.
-fn start_release(cluster: &mut Cluster, commit: &str) -> Outcome<(PathBuf, PathBuf)> {
-    let (old, new) = (releases::binary(commit, &cluster.site.options)?, cluster.site.binary.clone());
-    for id in 1..=3 {
-        cluster.define(id, &voter_command(id));
-        cluster.node(id)?.binary = old.clone();
-    }
+/// Starts and populates three nodes of a release. Returns it and the current one.
+fn start_release(cluster: &mut Cluster, commit: &str, flags: &'static str) -> Outcome<(Release, Release)> {
+    let old = Release { binary: releases::binary(commit, &cluster.site.options)?, flags };
+    (1..=3).try_for_each(|id| old.install(cluster, id))?;
     cluster.start_all()?;
     cluster.populate()?;
-    Ok((old, new))
+    Ok((old, Release { binary: cluster.site.binary.clone(), flags: "" }))
 }
 
-fn upgrade(cluster: &mut Cluster, commit: &str) -> Outcome {
-    let (old, new) = start_release(cluster, commit)?;
-    // 6bb0077 checkpoints log start offsets only periodically, so killing it below would undo the history's DeleteRecords.
-    cluster.restart(3)?;
-    let (status, finalize) = (cluster.documented("cluster upgrade$")?, cluster.documented("--finalize")?);
+/// Below level 4, the log directories have marker files instead of a state file.
+fn rolling_from_level_3(cluster: &mut Cluster) -> Outcome {
+    let (old, new) = start_release(cluster, PREVIOUS, " --set vltava.version.max=3")?;
+    let (status, command) = (cluster.documented("cluster upgrade$")?, cluster.documented("--finalize")?);
 
     // Mistakes: finalizing early, and using a new feature, under an old and then under a new controller.
     switch(cluster, 1, &new)?;
-    cluster.refuse(&finalize, "not upgraded")?;
+    cluster.refuse(&command, "not upgraded")?;
     use_features(cluster)?;
     switch(cluster, 2, &new)?;
     cluster.wait("an upgraded controller", |cluster| {
@@ -98,13 +130,13 @@ fn upgrade(cluster: &mut Cluster, commit: &str) -> Outcome {
         }
         ensure(cluster.controller()? != 3, "node 3 was elected again")
     })?;
-    cluster.refuse(&finalize, "broker 3 is not upgraded")?;
+    cluster.refuse(&command, "broker 3 is not upgraded")?;
     use_features(cluster)?;
     cluster.wait_output(&status, "\nincomplete")?;
 
     // Interruption: all nodes crash while the versions are mixed, and one comes back rolled back.
     (1..=3).try_for_each(|id| cluster.kill(id))?;
-    cluster.node(2)?.binary = old.clone();
+    old.install(cluster, 2)?;
     cluster.start_all()?;
     cluster.verify()?;
 
@@ -113,20 +145,21 @@ fn upgrade(cluster: &mut Cluster, commit: &str) -> Outcome {
     use_features(cluster)?;
     (1..=3).try_for_each(|id| switch(cluster, id, &old))?;
     cluster.wait("a clean report", |cluster| cluster.step("doctor"))?;
-    // f2c0cdb stores its level, so after the rollback there is nothing to finalize.
-    if commit == "f2c0cdb" {
-        cluster.wait_output(&finalize, "(vltava.version): 3")?;
-    } else {
-        cluster.refuse(&finalize, "not upgraded")?;
-    }
+    // After the rollback there is nothing to finalize.
+    cluster.wait_output(&command, "(vltava.version): 3")?;
     cluster.change_metadata()?;
     cluster.verify()?;
 
     (1..=3).try_for_each(|id| switch(cluster, id, &new))?;
-    cluster.wait_output(&status, "\nready")?;
     cluster.run("! ls data/*/.vltava_state")?;
-    cluster.run(&finalize)?;
-    cluster.run(&finalize)?;
+    finalize(cluster, &old)
+}
+
+fn finalize(cluster: &mut Cluster, old: &Release) -> Outcome {
+    let (status, command) = (cluster.documented("cluster upgrade$")?, cluster.documented("--finalize")?);
+    cluster.wait_output(&status, "\nready")?;
+    cluster.run(&command)?;
+    cluster.run(&command)?;
     cluster.wait_output(&status, "\nfinalized")?;
 
     cluster.wait("the state files", |cluster| {
@@ -136,7 +169,8 @@ fn upgrade(cluster: &mut Cluster, commit: &str) -> Outcome {
     // Mistake: a rollback after finalizing.
     cluster.stop(&[3])?;
     cluster.progress()?;
-    let mut outdated = cluster.spawn(&voter_command(3).replacen("vltava", &format!("exec '{}'", old.display()), 1))?;
+    let mut outdated =
+        cluster.spawn(&voter_command(3).replacen("vltava", &format!("exec '{}'", old.binary.display()), 1))?;
     cluster.wait("the old binary to be refused", |_| {
         ensure(outdated.status()?.is_some() || outdated.output().contains("UNSUPPORTED_VERSION"), "it is running")
     })?;
@@ -145,12 +179,12 @@ fn upgrade(cluster: &mut Cluster, commit: &str) -> Outcome {
 }
 
 /// Restarts a node with another binary, and waits only for the documented check.
-fn switch(cluster: &mut Cluster, id: u16, binary: &Path) -> Outcome {
+fn switch(cluster: &mut Cluster, id: u16, release: &Release) -> Outcome {
     cluster.step("can-stop")?;
     cluster.stop(&[id])?;
     // Mistake: the next node would be stopped too early.
     cluster.refuse(&format!("vltava broker can-stop {}", id % 3 + 1), "do not stop")?;
-    cluster.node(id)?.binary = binary.to_owned();
+    release.install(cluster, id)?;
     cluster.start(id)?;
     cluster.step("can-stop")?;
     cluster.progress()

@@ -59,15 +59,16 @@ impl Cluster {
 }
 
 #[test]
-fn rollback_stays_possible_until_the_upgrade_is_finalized() {
+fn the_cluster_of_an_early_release_keeps_its_level_until_it_is_finalized() {
     for (release, level) in [(BUILD_6BB0077, 1), (BUILD_9A06232, 2)] {
         let mut cluster = Cluster::left_by(release, &[]);
-        for (id, release) in [(1, SUPPORTED_FEATURES), (2, SUPPORTED_FEATURES), (2, release)] {
-            assert!(cluster.restart_as(id, release).is_none());
-            assert_eq!(cluster.committed.finalized_level(), level);
-        }
+        assert!(cluster.restart_as(1, SUPPORTED_FEATURES).is_none());
+        assert_eq!(cluster.committed.finalized_level(), level);
+        let refused = cluster.restart_as(2, release).expect("it is too old");
+        assert!(refused.message.starts_with("Broker 2 runs Vltava 0.4 or older") && cluster.decided == 0);
         assert!(cluster.update(upgrade::FEATURE, LATEST).contains(&format!("broker 2 supports only {level}")));
         cluster.restart_as(2, SUPPORTED_FEATURES);
+        assert_eq!(cluster.committed.finalized_level(), level);
         cluster.decide(Command::FenceBroker { broker: NodeId(2), epoch: 12 });
         assert!(cluster.update(upgrade::FEATURE, LATEST).contains("broker 2 is not running"));
         cluster.restart_as(2, SUPPORTED_FEATURES);
@@ -76,6 +77,18 @@ fn rollback_stays_possible_until_the_upgrade_is_finalized() {
         assert_eq!(cluster.restart_as(2, release).map(|refused| refused.code), Some(ErrorCode::UNSUPPORTED_VERSION));
         assert_eq!(cluster.committed.feature(upgrade::FEATURE), None, "Kafka stops at an unknown feature");
     }
+}
+
+#[test]
+fn only_peers_before_the_previous_release_are_refused() {
+    let is_refused = |features: Features, lists_own_apis| {
+        let feature_max = |name: &str| features.iter().find(|it| it.0 == name).map(|it| it.2);
+        upgrade::check_peer("a", feature_max, lists_own_apis).is_err()
+    };
+    let (level_4, level_5): (Features, Features) = (&[(upgrade::FEATURE, 0, 4)], &[(upgrade::FEATURE, 0, 5)]);
+    assert!([BUILD_6BB0077, BUILD_9A06232, level_4].iter().all(|old| is_refused(old, false)));
+    assert!(!is_refused(level_4, true), "it is held at that level");
+    assert!([level_5, KAFKA, &[]].iter().all(|other| !is_refused(other, false)));
 }
 
 #[test]

@@ -287,6 +287,41 @@ fn imitate_kafka(address: &str) {
     });
 }
 
+/// Responds to ApiVersions as release 0.4 does: with its level, and without a list of its own APIs.
+fn imitate_old_release(address: &str) {
+    use wire::api_versions_response::{ApiVersion, SupportedFeatureKey};
+    let response = wire::ApiVersionsResponse {
+        api_keys: vec![ApiVersion { api_key: 18, max_version: 4, ..Default::default() }],
+        supported_features: vec![SupportedFeatureKey {
+            name: "vltava.version".into(),
+            max_version: 4,
+            ..Default::default()
+        }],
+        ..Default::default()
+    };
+    let serve = move |mut stream: TcpStream| -> std::io::Result<()> {
+        loop {
+            let mut length = [0; 4];
+            stream.read_exact(&mut length)?;
+            let mut request = vec![0; u32::from_be_bytes(length) as usize];
+            stream.read_exact(&mut request)?;
+            let (version, id) = (request[3].into(), i32::from_be_bytes(request[4..8].try_into().unwrap()));
+            stream.write_all(&wire::encode_response(id, version, &response).buffer)?;
+        }
+    };
+    let listener = TcpListener::bind(address).unwrap();
+    std::thread::spawn(move || listener.incoming().take(100).flatten().for_each(|stream| drop(serve(stream))));
+}
+
+#[test]
+fn a_node_refuses_to_start_beside_an_old_release() {
+    let mut cluster = Cluster::new();
+    imitate_old_release(&cluster.address(3));
+    cluster.start(1, &cluster.voters());
+    cluster.await_refusal(1, &format!("{} runs Vltava 0.4 or older", cluster.address(3)));
+    assert!(!cluster.root.join("1").exists(), "nothing was written");
+}
+
 #[test]
 fn a_voter_refuses_to_run_beside_an_outdated_kafka() {
     let mut cluster = Cluster::new();
