@@ -1,95 +1,53 @@
-//! Classifies each segment file by looking it up in the log's segment list. Startup, moves and repair all begin here.
-//!
-//! The list is from the last checkpoint, and [`Certainty`] says what may have happened since. The first matching row decides:
-//!
-//! | Listed | File | Certainty | Verdict |
-//! |---|---|---|---|
-//! | no | within a listed segment that is unchanged and reaches past it | any | `Stale` |
-//! | no | before an unchanged first segment, or behind an unchanged last one that no file continues | `Exact`, `Closed` | `Stale` |
-//! | any | damage was found in it, and is not an accepted loss of bytes | any | `Suspect` |
-//! | yes | has the listed size | any | `Unchanged` |
-//! | any | any | `Outdated`, `LossAccepted` | `Changed` |
-//! | any | its records were deleted, or the list has no size for them | any | `Changed` |
-//! | yes | is the last, and has grown | `Closed`, `Failed` | `Changed` |
-//! | yes | is missing, or has another size | any | `Suspect` |
-//! | no | is empty | any | `Changed` |
-//! | no | follows the last listed segment | `Failed` | `Changed` |
-//! | no | any | any | `Unexpected` |
-//!
-//! | Verdict | Action |
-//! |---|---|
-//! | `Unchanged` | Loaded without a scan. Only its first batch is compared; a scrub compares its digest later |
-//! | `Changed` | The `loader` checks that it ends where the next one begins, and cuts off what a crash has torn |
-//! | `Stale` | Quarantined, or deleted if it is below the log start offset |
-//! | `Suspect` | Read completely (`inspection`). If it is damaged, the log is repaired or serves its other records |
-//! | `Unexpected` | The log stays closed |
-//!
-//! For example, a node is copied while it runs and again after it has stopped, and the second copy deletes nothing. In between,
-//! compaction has merged the segments 0 and 40. The copy also cuts segment 80 short.
-//!
-//! ```text
-//! list (Exact)   0..80: 900 bytes            80..120: 4000 bytes   120..130: 1000 bytes
-//! files          0: 900      40: 4000        80: 3000              120: 1000
-//! verdicts       Unchanged   Stale           Suspect               Unchanged
-//! ```
-//!
-//! Segment 40 is quarantined. The inspection of segment 80 finds intact batches up to offset 110, so 110 to 119 are damaged.
-//! A repair fetches those from another replica or the bucket. Without one the log opens, and only reads of them fail.
+//! Compares each segment file with the log's segment list, and gets its verdict from `cases`. Startup, moves and repair all
+//! begin here.
 
+use super::cases::{Certainty, DigestFact, Fact, Verdict};
+use super::leftovers::{self, Contents};
 use crate::epochs::Epochs;
-use crate::recovery::leftovers::{self, Contents};
-use crate::segment::fingerprints::{FOREIGN, Fingerprint};
+use crate::segment::fingerprints::Fingerprint;
 use crate::segment::list::{Digest, Listed};
 use crate::segment::{PartitionDir, log_path, rewritten};
-use crate::{Disk, DiskFile, Error, Evidence, Log, Open, Reason, Recovery, SegmentList, Summary, Trust, names};
+use crate::{Disk, DiskFile, Error, Evidence, Open, Reason, Recovery, SegmentList, Summary, names};
 use record::Header;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use types::Offset;
 
-/// How far the segment list binds the files.
+/// What follows if recovery finds damage.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Certainty {
-    /// The log was closed cleanly, and nothing has followed.
-    Exact,
-    /// As `Exact`, for a log that opens with its damage. It may have done so before, and appended until a crash.
-    Closed,
-    /// As `Closed`, with the list from the moment at which the damage was found.
-    Failed,
-    /// Appends, truncation, retention and compaction may have followed.
-    Outdated,
-    /// The operator has accepted the loss of whatever is missing or damaged.
-    LossAccepted,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Verdict {
-    Unchanged,
-    Changed,
-    Stale,
-    Suspect,
-    Unexpected,
+pub(crate) enum Remedy {
+    /// Recovery fails, and another replica replaces what is damaged. So nothing is cut off that a crash does not explain.
+    Repair,
+    /// The log opens, and reads of the damaged offsets fail.
+    ServeIntact,
+    /// Recovery fails, and an operator has to act.
+    None,
 }
 
 /// What recovery expects of a log, and how its files compare.
 #[derive(Debug)]
 pub(crate) struct Audit {
-    pub is_takeover: bool,
-    /// Another replica can replace what is damaged, so nothing is cut off that a crash does not explain.
-    pub is_repairable: bool,
-    /// The log opens even if its suspect segments are damaged.
-    pub serves_damaged: bool,
-    is_compacted: bool,
-    pub summary: Option<Summary>,
+    pub evidence: Evidence,
     pub list: SegmentList,
     /// Otherwise `list` was made from the summary and the files.
     pub has_stored_list: bool,
     pub certainty: Certainty,
+    pub remedy: Remedy,
+    pub is_compacted: bool,
     /// The log must reach this offset.
     pub required_end: Offset,
     sizes: BTreeMap<Offset, u64>,
     /// For each listed segment and each file.
     verdicts: BTreeMap<Offset, Verdict>,
+}
+
+/// Where an unlisted file lies among listed segments that are unchanged.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Surplus {
+    /// Before the first, or behind the last.
+    Outside,
+    /// Among the offsets of the one at this base offset.
+    Within(Offset),
 }
 
 impl Audit {
@@ -113,11 +71,13 @@ impl Audit {
             (false, _) => Certainty::Outdated,
         };
         let mut audit = Audit {
-            is_takeover: evidence.is_takeover,
-            is_repairable: evidence.committed_offset.is_some() && !contents.accepts_loss,
-            serves_damaged: damaged.is_some(),
+            evidence,
+            remedy: match damaged {
+                Some(_) => Remedy::ServeIntact,
+                None if evidence.committed_offset.is_some() && !contents.accepts_loss => Remedy::Repair,
+                None => Remedy::None,
+            },
             is_compacted: recovery.config.cleanup.compact,
-            summary,
             list: summary.map(|it| it.segment_list(list, &contents.segments)).unwrap_or_default(),
             has_stored_list: !list.0.is_empty(),
             certainty,
@@ -131,71 +91,80 @@ impl Audit {
         };
         rewritten::amend(dir, contents, &mut audit.list);
         // A repair may have followed the failure. The owner scrubs such a log instead.
-        let is_current = !(has_failed && audit.is_repairable) || evidence.is_only_replica;
+        let is_current = !(has_failed && audit.is_repairable()) || evidence.is_only_replica;
         let listed = audit.list.0.iter().filter(|it| it.is_suspect && is_current).map(|it| it.base);
         let suspects = BTreeSet::from_iter(listed.chain(damaged.into_iter().flatten().copied()));
         let bases = audit.list.0.iter().map(|it| &it.base).chain(audit.sizes.keys()).chain(&suspects);
-        audit.verdicts = bases.map(|base| (*base, audit.classify(recovery, *base, suspects.contains(base)))).collect();
+        let verdict = |base| certainty.verdict(|fact| audit.holds(fact, recovery, (base, suspects.contains(&base))));
+        audit.verdicts = bases.map(|base| (*base, verdict(*base))).collect();
         Ok(audit)
     }
 
-    fn classify<D: Disk>(&self, recovery: &Recovery<D>, base: Offset, is_damaged: bool) -> Verdict {
-        let (listed, size) = (self.list.get(base), self.sizes.get(&base).copied().unwrap_or(0));
-        let (active, end) = self.summary.map(|summary| (summary.active, summary.end)).unwrap_or_default();
-        let is_unchanged = listed.is_some_and(|listed| self.has_size(listed));
-        match (listed, self.certainty) {
-            (None, _) if self.exists(base) && self.is_stale(recovery.partition_dir(), base) => Verdict::Stale,
-            _ if is_damaged && (is_unchanged || !self.accepts_loss()) => Verdict::Suspect,
-            _ if is_unchanged => Verdict::Unchanged,
-            (_, Certainty::Outdated | Certainty::LossAccepted) => Verdict::Changed,
-            (Some(listed), _) if listed.end <= recovery.start_offset && base < active => Verdict::Changed,
-            _ if self.exists(base) && self.list.floor(base).is_none_or(|it| it.bytes.is_none()) => Verdict::Changed,
-            (Some(_), Certainty::Closed | Certainty::Failed)
-                if base == active && size > 0 && !self.has_active_shrunk() =>
-            {
-                Verdict::Changed
-            }
-            (Some(_), _) => Verdict::Suspect,
-            (None, _) if size == 0 => Verdict::Changed,
-            (None, Certainty::Failed) if base >= end => Verdict::Changed,
-            (None, _) => Verdict::Unexpected,
+    fn holds<D: Disk>(&self, fact: Fact, recovery: &Recovery<D>, (base, is_damaged): (Offset, bool)) -> bool {
+        let (listed, size) = (self.list.get(base), self.size(base).unwrap_or(0));
+        let (active, end) = self.summary().map(|summary| (summary.active, summary.end)).unwrap_or_default();
+        let has_size = listed.is_some_and(|listed| self.has_size(listed));
+        let is_resized = listed.is_some_and(|listed| listed.bytes.is_some()) && !has_size;
+        match fact {
+            Fact::Unneeded => self.surplus(base).is_some(),
+            // The list alone is not enough: a power loss can undo a compaction whose output has the size of its first source.
+            Fact::Overlapped => matches!(self.surplus(base), Some(Surplus::Within(before))
+                if leftovers::end_offset(recovery.partition_dir(), before, names::LOG).is_ok_and(|end| end > base)),
+            Fact::DamagedInPlace => is_damaged && has_size,
+            Fact::DamagedResized => is_damaged && is_resized,
+            Fact::Damaged => is_damaged,
+            Fact::SameSize => has_size,
+            Fact::Deleted => listed.is_some_and(|listed| listed.end <= recovery.start_offset) && base < active,
+            Fact::Unsized => self.exists(base) && self.list.floor(base).is_none_or(|it| it.bytes.is_none()),
+            Fact::Appended => listed.is_some() && base == active && size > 0 && !self.has_active_shrunk(),
+            Fact::Resized => is_resized,
+            Fact::Vanished => listed.is_some() && !self.exists(base),
+            Fact::Empty => listed.is_none() && size == 0,
+            Fact::Following => listed.is_none() && base >= end,
+            Fact::Any => true,
         }
     }
 
-    fn was_closed(&self) -> bool {
-        matches!(self.certainty, Certainty::Exact | Certainty::Closed)
+    /// `None` if the segment at `base` is listed, or the log may need it.
+    fn surplus(&self, base: Offset) -> Option<Surplus> {
+        let nearest = self.list.floor(base).or(self.list.0.first()).filter(|it| it.base != base && self.exists(base));
+        let listed = nearest.filter(|it| self.exists(it.base) && self.has_size(it))?;
+        match self.list.get(listed.end).filter(|next| next.base > listed.base) {
+            _ if base < listed.base => Some(Surplus::Outside),
+            // A file that continues the log means that the list may be the outdated one.
+            None if listed.base < listed.end && self.exists(listed.end) => None,
+            None => Some(Surplus::Outside),
+            // It may be the next segment under a wrong name.
+            Some(next) if !self.exists(next.base) && !self.has_size(next) => None,
+            Some(_) => Some(Surplus::Within(listed.base)),
+        }
+    }
+
+    pub(crate) fn summary(&self) -> Option<Summary> {
+        self.evidence.summary
+    }
+
+    pub(crate) fn is_repairable(&self) -> bool {
+        self.remedy == Remedy::Repair
     }
 
     /// Whether the list was made from the files, because release 0.4 stored none.
     pub(crate) fn lacks_sizes(&self) -> bool {
-        self.was_closed() && self.list.0.iter().any(|listed| listed.bytes.is_none() && !listed.is_suspect)
+        let was_closed = matches!(self.certainty, Certainty::Exact | Certainty::Closed);
+        was_closed && self.list.0.iter().any(|listed| listed.bytes.is_none() && !listed.is_suspect)
     }
 
     pub(crate) fn exists(&self, base: Offset) -> bool {
         self.sizes.contains_key(&base)
     }
 
-    /// An empty segment may have no file.
-    fn has_size(&self, listed: &Listed) -> bool {
-        listed.bytes.map(u64::from) == Some(self.sizes.get(&listed.base).copied().unwrap_or(0))
+    pub(crate) fn size(&self, base: Offset) -> Option<u64> {
+        self.sizes.get(&base).copied()
     }
 
-    /// Whether the unlisted segment at `base` was removed before the list was written.
-    fn is_stale<D: Disk>(&self, dir: PartitionDir<'_, D>, base: Offset) -> bool {
-        let nearest = self.list.floor(base).or(self.list.0.first());
-        let Some(listed) = nearest.filter(|it| self.exists(it.base) && self.has_size(it)) else { return false };
-        let next = self.list.get(listed.end).filter(|next| next.base > listed.base);
-        match next {
-            _ if base < listed.base => self.was_closed(),
-            // A file that continues the log means that the list may be the outdated one.
-            None => self.was_closed() && (listed.base == listed.end || !self.exists(listed.end)),
-            // It may be the next segment under a wrong name.
-            Some(next) if !self.exists(next.base) && !self.has_size(next) => false,
-            // A power loss can undo a compaction whose output has the size of its first source.
-            Some(_) => {
-                self.was_closed() || leftovers::end_offset(dir, listed.base, names::LOG).is_ok_and(|end| end > base)
-            }
-        }
+    /// An empty segment may have no file.
+    fn has_size(&self, listed: &Listed) -> bool {
+        listed.bytes.map(u64::from) == Some(self.size(listed.base).unwrap_or(0))
     }
 
     pub(crate) fn verdict(&self, base: Offset) -> Verdict {
@@ -206,65 +175,19 @@ impl Audit {
         self.verdicts.iter().filter(move |(_, it)| **it == verdict).map(|(base, _)| *base)
     }
 
-    /// Fails if the names and sizes alone show a loss. It changes no file, so every start fails in the same way.
-    pub(crate) fn check<D: Disk>(
-        &self,
-        recovery: &Recovery<D>,
-        evidence: Evidence,
-        contents: &Contents,
-    ) -> Result<(), Error> {
-        let fail = |base, what: &str| Err(loss(recovery.partition_dir(), base, 0, what));
-        // Without retention, nothing explains that an only replica's first segment is gone.
-        let is_required =
-            |base: Offset| !recovery.config.cleanup.delete && self.summary.is_some() && base < self.required_end;
-        let is_lost =
-            |base: &Offset| self.is_repairable || is_required(*base) && self.verdict(*base) != Verdict::Suspect;
-        if let Some(base) = lost_head(recovery, evidence, contents).filter(is_lost) {
-            types::mark!("compacted-log-lacks-first-segment", !self.is_repairable && !contents.deleted.is_empty());
-            return fail(base, "the file is missing, and no deletion of it was recorded");
-        }
-        let Some(summary) = self.summary.filter(|_| !self.accepts_loss()) else { return Ok(()) };
-        for listed in self.with_verdict(Verdict::Suspect).filter_map(|base| self.list.get(base)) {
-            if let Some(before) = listed.bytes.filter(|_| self.certainty == Certainty::Exact && !self.has_size(listed))
-            {
-                let state =
-                    self.sizes.get(&listed.base).map_or("is missing".to_owned(), |it| format!("has {it} bytes"));
-                return fail(listed.base, &format!("the file {state}, but had {before} bytes when the node stopped"));
-            }
-        }
-        if let Some(base) = self.with_verdict(Verdict::Unexpected).next() {
-            return fail(base, "the log had no such segment when it was closed");
-        }
-        // A segment may be newer than the list.
-        let may_be_unlisted = self.certainty == Certainty::Outdated || self.lacks_sizes();
-        let lost = contents.orphans.iter().copied().filter(|_| may_be_unlisted).find(|base| {
-            let next = contents.segments.iter().find(|next| *next > base);
-            // A power loss can keep a new segment's index without its log file.
-            let has_existed = recovery.trust != Trust::PowerLost
-                || *base < recovery.recovery_point && (evidence.is_only_replica || next.is_some());
-            let is_needed = *base >= summary.first && next.is_none_or(|next| *next > recovery.start_offset);
-            (has_existed || self.is_repairable && self.is_compacted && next.is_some())
-                && is_needed
-                && self.verdict(*base) != Verdict::Suspect
-                && !self.has_removed(contents, *base..base.next())
-                && !self.list.floor(*base).is_some_and(|it| *base < it.end && self.confirms(it.base..it.end))
-        });
-        lost.map_or(Ok(()), |base| fail(base, "the file is missing, although its indexes exist"))
-    }
-
     /// Whether the log itself has removed a segment that begins within `bases`. Compaction leaves deleted files too, beside the
     /// segment that has replaced them.
     pub(crate) fn has_removed(&self, contents: &Contents, bases: Range<Offset>) -> bool {
         types::mark!(
             "quarantined-file-explains-nothing",
-            !self.is_repairable
+            !self.is_repairable()
                 && bases.end <= self.required_end
                 && contents.removed.range(bases.clone()).count() > contents.deleted.range(bases.clone()).count()
         );
         // A quarantined file may be that of an earlier repair.
         let removed =
-            if self.is_repairable || bases.end <= self.required_end { &contents.deleted } else { &contents.removed };
-        !(self.is_repairable && self.is_compacted) && removed.range(bases).next().is_some()
+            if self.is_repairable() || bases.end <= self.required_end { &contents.deleted } else { &contents.removed };
+        !(self.is_repairable() && self.is_compacted) && removed.range(bases).next().is_some()
     }
 
     /// Whether `offsets` are those of sealed segments that are all unchanged.
@@ -274,7 +197,7 @@ impl Audit {
     }
 
     pub(crate) fn confirms_sealed(&self) -> bool {
-        self.summary.is_some_and(|summary| self.confirms(summary.first..summary.active))
+        self.summary().is_some_and(|summary| self.confirms(summary.first..summary.active))
     }
 
     /// By how many bytes the listed sealed segments that begin within `bases` have grown.
@@ -287,12 +210,12 @@ impl Audit {
     }
 
     pub(crate) fn has_active_shrunk(&self) -> bool {
-        self.summary.is_some_and(|it| self.sizes.get(&it.active).is_some_and(|size| *size < it.active_bytes.into()))
+        self.summary().is_some_and(|it| self.sizes.get(&it.active).is_some_and(|size| *size < it.active_bytes.into()))
     }
 
     /// Whether only the sealed segment at `base` has changed and it has shrunk, although compaction cannot have left a gap in it.
     pub(crate) fn is_short(&self, base: Offset) -> bool {
-        self.is_repairable && !self.is_compacted && self.growth(base..base.next()) < 0 && self.resized().count() == 1
+        self.is_repairable() && !self.is_compacted && self.growth(base..base.next()) < 0 && self.resized().count() == 1
     }
 
     pub(crate) fn resized(&self) -> impl Iterator<Item = &Listed> {
@@ -308,21 +231,24 @@ impl Audit {
         }
     }
 
-    /// The listed digest of each segment, unless the log may have rewritten the segment since: compaction can keep its size, and
-    /// the records that follow a truncation have other `epochs`.
+    /// The listed digest of each segment that still has one. `epochs` show a truncation, whose new records have another epoch.
     pub(crate) fn digests<D: Disk>(
         &self,
         recovery: &Recovery<D>,
         epochs: &Epochs,
     ) -> impl Fn(Offset) -> Digest + use<'_, D> {
         let is_compacted = self.is_compacted || recovery.cleaned_to > recovery.start_offset;
-        let is_unchanged = !is_compacted && self.summary.is_some_and(|summary| summary.confirms(epochs));
-        let is_binding = move |listed: &&Listed| match self.certainty {
-            Certainty::Exact | Certainty::Closed | Certainty::Failed if self.has_size(listed) => true,
-            _ => {
-                let has_grown = self.list.0.last() == Some(listed) && !self.has_active_shrunk();
-                is_unchanged && listed.end <= self.required_end && (self.confirms(listed.base..listed.end) || has_grown)
-            }
+        let has_same_history = !is_compacted && self.summary().is_some_and(|summary| summary.confirms(epochs));
+        let has_at_most_grown = |listed: &Listed| {
+            self.confirms(listed.base..listed.end) || self.list.0.last() == Some(listed) && !self.has_active_shrunk()
+        };
+        let is_binding = move |listed: &&Listed| {
+            self.certainty.keeps_digest(|fact| match fact {
+                DigestFact::SameSize => self.has_size(listed),
+                DigestFact::NeverRewritten => {
+                    has_same_history && listed.end <= self.required_end && has_at_most_grown(listed)
+                }
+            })
         };
         move |base| self.list.get(base).filter(is_binding).map(|listed| listed.digest).unwrap_or_default()
     }
@@ -336,73 +262,15 @@ impl Audit {
         if self.accepts_loss() { Reason::AcceptedLoss } else { Reason::Crash { required_end: self.required_end } }
     }
 
-    /// Checks where the loaded segments end, and that they belong to this log.
-    pub(crate) fn finish<D: Disk>(&self, dir: PartitionDir<'_, D>, log: &mut Log<D>) -> Result<(), Error> {
-        let (active, end) = (log.segments.last().map(|it| (it.base, it.bytes)), log.end);
-        let last = active.map_or(self.summary.map_or(end, |it| it.first), |(base, _)| base);
-        if end < self.required_end {
-            let is_last_missing = self.summary.is_some_and(|summary| summary.active > last);
-            return Err(self.flushed_loss(dir, if is_last_missing { end } else { last }, 0, end));
-        }
-        let Some(summary) = self.summary else { return Ok(()) };
-        // No checksum covers the base offset of the last batch, and no later batch contradicts it.
-        let is_unchanged = active == Some((summary.active, summary.active_bytes)) && summary.active_bytes > 0;
-        let is_binding = self.is_repairable || matches!(self.certainty, Certainty::Closed | Certainty::Failed);
-        if is_binding && is_unchanged && end != summary.end || self.certainty == Certainty::Exact && end > summary.end {
-            return Err(loss(dir, last, 0, &format!("the log ends at offset {end}, but ended at {}", summary.end)));
-        }
-        self.check_fingerprints(dir, log)?;
-        self.check_active_bytes(log)
-    }
-
     /// Whether a batch is the listed one; `None` if the list has no fingerprint of it.
     pub(crate) fn recognizes(&self, header: &Header) -> Option<bool> {
         let mut known = self.list.floor(header.last_offset())?.head.below(self.required_end);
         known.find_map(|(offset, expected)| Fingerprint::at(offset, header).matches(expected))
     }
 
-    fn check_fingerprints<D: Disk>(&self, dir: PartitionDir<'_, D>, log: &mut Log<D>) -> Result<(), Error> {
-        let Some(first) = log.segments.first().map(|segment| segment.base) else { return Ok(()) };
-        let known = self.list.0.iter().flat_map(|listed| listed.head.below(self.required_end));
-        for (offset, expected) in known.filter(|(offset, _)| *offset >= first) {
-            let at = log.segment_of(offset);
-            if log.segments[at].fingerprint_at(dir, offset).matches(expected) == Some(false) {
-                return Err(loss(dir, log.segments[at].base, 0, FOREIGN));
-            }
-        }
-        Ok(())
-    }
-
-    /// The committed records of the summary's active segment must still take as many bytes, unless compaction may have followed.
-    fn check_active_bytes<D: Disk>(&self, log: &mut Log<D>) -> Result<(), Error> {
-        let is_binding = |it: &Summary| {
-            self.is_repairable && !it.is_interrupted && it.active_bytes > 0 && it.end <= self.required_end
-        };
-        let Some(summary) = self.summary.filter(is_binding) else { return Ok(()) };
-        let Some(at) = log.segments.iter().position(|segment| segment.base == summary.active) else { return Ok(()) };
-        if self.is_compacted && at + 1 < log.segments.len() {
-            return Ok(());
-        }
-        let later = if log.end > summary.end { log.find(at, summary.end)? } else { None };
-        let bytes = later.map_or(log.segments[at].bytes, |found| found.position);
-        if bytes >= summary.active_bytes {
-            return Ok(());
-        }
-        let what =
-            format!("its records below offset {} take {bytes} bytes, but took {}", summary.end, summary.active_bytes);
-        Err(loss(Log::partition_dir(&log.disk, &log.identity), summary.active, 0, &what))
-    }
-
-    /// The error for a log that would end at `end`, below the records that must exist.
-    pub(crate) fn flushed_loss<D: Disk>(
-        &self,
-        dir: PartitionDir<'_, D>,
-        base: Offset,
-        position: u32,
-        end: Offset,
-    ) -> Error {
-        let what = format!("offsets {end} to {} are missing although they were flushed", self.required_end.plus(-1));
-        loss(dir, base, position, &what)
+    /// For a log that would end at `end`, below the records that must exist.
+    pub(crate) fn describe_flushed_loss(&self, end: Offset) -> String {
+        format!("offsets {end} to {} are missing although they were flushed", self.required_end.plus(-1))
     }
 }
 
@@ -416,20 +284,6 @@ pub(crate) fn required_end<D: Disk>(recovery: &Recovery<D>, evidence: Evidence) 
     let synced = Some(recovery.recovery_point).filter(|_| evidence.is_only_replica && !evidence.is_takeover);
     let end = exact_summary(evidence).map(|summary| summary.end).or(synced.max(evidence.committed_offset));
     end.filter(|end| *end > recovery.start_offset).unwrap_or(Offset::ZERO)
-}
-
-/// The base offset of the first segment, if it has vanished since the checkpoint. A deleted file does not show how far retention
-/// went, so another replica has to tell if there is one.
-pub(crate) fn lost_head<D: Disk>(recovery: &Recovery<D>, evidence: Evidence, contents: &Contents) -> Option<Offset> {
-    let (first, found) = (evidence.summary.map_or(Offset::ZERO, |summary| summary.first), *contents.segments.first()?);
-    types::mark!("segment-below-summary", found < first);
-    if first.max(recovery.start_offset) >= found || contents.remote_start.is_some() {
-        return None;
-    }
-    let is_deleted = evidence.committed_offset.is_none()
-        && recovery.config.cleanup.delete
-        && contents.deleted.range(first..found).next().is_some();
-    (!is_deleted).then_some(first)
 }
 
 /// The error for records that are missing from the segment at `base`, with the remedy.

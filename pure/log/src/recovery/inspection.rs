@@ -1,7 +1,7 @@
 //! The part of recovery that reads a suspect segment completely, indexes its intact batches, and lists its damaged ranges.
 
 use crate::epochs::{Epochs, KnownEpochs};
-use crate::recovery::audit::{Audit, loss};
+use crate::recovery::audit::{Audit, Remedy, loss};
 use crate::repair::walk::{Part, Place, Walk, reach};
 use crate::segment::damage::{Damage, DamagedRange};
 use crate::segment::fingerprints::FOREIGN;
@@ -54,7 +54,7 @@ impl<'a, D: Disk> Inspection<'a, D> {
         log: &mut Log<D>,
     ) -> Result<(), Error> {
         let Segment { base, changed, .. } = self.segment;
-        let summary = self.audit.summary.filter(|it| it.confirms(stored) && end.is_some_and(|end| end <= it.end));
+        let summary = self.audit.summary().filter(|it| it.confirms(stored) && end.is_some_and(|end| end <= it.end));
         let known = summary.map(|it| KnownEpochs { all: stored.clone(), offsets: it.own_epochs_from..it.end });
         let epochs = known.unwrap_or_default();
         let limit = end.map_or(reach(base), |end| end.min(reach(base)));
@@ -99,7 +99,7 @@ impl<'a, D: Disk> Inspection<'a, D> {
     ) -> Result<Segment<D::File>, Error> {
         let Listed { base, bytes: listed, .. } = self.expected;
         let is_short = listed.map_or(self.segment.bytes < length, |bytes| self.segment.bytes < bytes);
-        let is_sealed = self.audit.summary.is_some_and(|summary| base < summary.active);
+        let is_sealed = self.audit.summary().is_some_and(|summary| base < summary.active);
         match &gap {
             Some(gap) if self.after < gap.start || self.after < gap.end && is_short => self.add(length, gap.end),
             Some(_) | None => {
@@ -114,7 +114,7 @@ impl<'a, D: Disk> Inspection<'a, D> {
             Some(bytes) => (0, format!("the file has {length} bytes instead of {bytes}")),
             None => (length, format!("records are missing at its end, or {} is", log_path(self.dir, self.after))),
         });
-        if !self.audit.serves_damaged || self.is_unlocated && gap.is_none() {
+        if self.audit.remedy != Remedy::ServeIntact || self.is_unlocated && gap.is_none() {
             return Err(loss(self.dir, base, position, &why));
         }
         notes.push(format!("{} is damaged at position {position}: {why}", log_path(self.dir, base)));

@@ -1,10 +1,16 @@
 //! The part of recovery that loads the segments: finds where each ends, and tells compaction gaps, preallocated space, lost
 //! tails and corruption apart.
+//!
+//! A segment can end below the base offset of the next for three reasons. Kafka's cleaner has dropped its last batches: the gap
+//! is kept, and marked (`gaps`), so that any gap that appears or widens later is damage. A power loss has taken its unsynced tail:
+//! the log ends there. Or records are lost, and recovery fails. Likewise, bytes that are not a batch are cut off only where a
+//! crash can have left them: a kill tears at most the last batch, and a power loss only what is above the recovery point.
 
 use crate::discard::Permit;
 use crate::epochs::Epochs;
 use crate::read::timestamps::read_batch;
-use crate::recovery::audit::{self, Audit, Certainty, Verdict};
+use crate::recovery::audit::{self, Audit};
+use crate::recovery::cases::{Certainty, Verdict};
 use crate::recovery::index_check::StoredIndexes;
 use crate::recovery::inspection::Inspection;
 use crate::recovery::leftovers::Contents;
@@ -188,12 +194,12 @@ impl<'a, D: Disk> Loader<'a, D> {
         let end = self.log.end;
         let is_confirmed = match next {
             Some(next) => end <= next && !self.audit.is_short(base),
-            None => self.audit.summary.is_some_and(|summary| summary.end == end),
+            None => self.audit.summary().is_some_and(|summary| summary.end == end),
         };
         let overlaps = next.is_some_and(|next| end > next) || matches!(flaw, Some(Invalid::BadOffsets { .. }));
         let is_certain = overlaps && base < self.audit.required_end;
         types::mark!("raised-base-offset-of-synced-records", is_certain && self.behind_gap.is_some());
-        match self.behind_gap.filter(|_| self.audit.is_repairable && !is_confirmed || is_certain) {
+        match self.behind_gap.filter(|_| self.audit.is_repairable() && !is_confirmed || is_certain) {
             Some(position) => {
                 Err(audit::loss(self.dir, base, position, "the base offset of the last batch leaves a gap"))
             }
@@ -210,7 +216,7 @@ impl<'a, D: Disk> Loader<'a, D> {
         segment.bytes = *length;
         let last = next.plus(-1);
         let is_size_trusted =
-            !self.audit.accepts_loss() && (self.audit.summary.is_none() || self.audit.confirms(segment.base..next));
+            !self.audit.accepts_loss() && (self.audit.summary().is_none() || self.audit.confirms(segment.base..next));
         (self.recovery.trust != Trust::PowerLost && is_size_trusted && segment.max_timestamp_offset == last)
             || matches!(segment.find(self.dir, last), Ok(Some(found)) if found.end() == *length)
     }
@@ -300,7 +306,7 @@ impl<'a, D: Disk> Loader<'a, D> {
     }
 
     fn is_takeover(&self) -> Result<bool, Error> {
-        Ok(self.audit.is_takeover || self.is_from_kafka()?)
+        Ok(self.audit.evidence.is_takeover || self.is_from_kafka()?)
     }
 
     fn is_from_kafka(&self) -> Result<bool, Error> {
@@ -330,7 +336,7 @@ impl<'a, D: Disk> Loader<'a, D> {
         // A log that has a summary was recovered before, which has marked all its gaps. Its own compaction leaves none.
         let may_be_removed = self.recovery.config.cleanup.delete || next > self.audit.required_end;
         let is_removed = may_be_removed && self.audit.has_removed(self.contents, end..next);
-        let is_lost = self.audit.summary.is_some() && !is_explained && !is_removed;
+        let is_lost = self.audit.summary().is_some() && !is_explained && !is_removed;
         let path = log_path(self.dir, base);
         if self.audit.accepts_loss() && was_longer {
             // The indexes must not report the loss again.
@@ -369,7 +375,7 @@ impl<'a, D: Disk> Loader<'a, D> {
     fn authorize(&mut self, base: Offset, position: u32) -> Result<Permit, Error> {
         let end = self.log.end;
         self.log.authorize(self.recovery.now, Span::From(end), self.audit.reason()).map_err(|error| match error {
-            Error::Refused { .. } => self.audit.flushed_loss(self.dir, base, position, end),
+            Error::Refused { .. } => audit::loss(self.dir, base, position, &self.audit.describe_flushed_loss(end)),
             other => other,
         })
     }
@@ -398,15 +404,15 @@ impl<'a, D: Disk> Loader<'a, D> {
         let is_marker =
             matches!(Scan::new(file, position, length).next(), Ok(Some(it)) if it.header.attributes.is_control());
         let loses_marker = promised
-            && self.audit.summary.is_some()
+            && self.audit.summary().is_some()
             && !self.audit.accepts_loss()
             && (is_marker || txn_index::end_of_aborts(self.dir, segment.base, end)? > end);
-        if (self.audit.is_repairable && !is_torn || loses_marker) && !has_batches && later.is_empty() {
+        if (self.audit.is_repairable() && !is_torn || loses_marker) && !has_batches && later.is_empty() {
             return Err(audit::loss(self.dir, segment.base, position, &format!("{why}, which a crash cannot explain")));
         }
         if promised && (has_batches || !later.is_empty()) && !self.audit.accepts_loss() {
             let why = format!("{why}; more batches follow, so this is not an incomplete write");
-            return Err(match self.audit.summary {
+            return Err(match self.audit.summary() {
                 Some(_) => audit::loss(self.dir, segment.base, position, &why),
                 None => Error::Corrupt { path, position: u64::from(position), why },
             });

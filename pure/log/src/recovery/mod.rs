@@ -1,6 +1,51 @@
-//! Log recovery at startup. How much is scanned depends on how the previous run ended; `audit` explains the decisions.
+//! Opens a log from its files, and tells what a crash has left from what is damaged.
+//!
+//! # Problem
+//!
+//! Kafka's files cannot show that something is missing. A lost first segment looks like retention, a lost one in the middle like
+//! compaction, and a short file like a torn write. A replica that believes them leads without the records, and its followers
+//! delete theirs. So the log's owner checkpoints a description outside the partition directory: the [`Summary`] and the
+//! [`SegmentList`]. It is exact after a clean shutdown. After a crash it is up to a minute old, and the log has moved on.
+//!
+//! # Invariant
+//!
+//! A log opens only if it has every record that the checkpoint vouches for (`Audit::required_end`), or knows which of them it
+//! cannot read. Recovery cuts off only what a crash can explain, and quarantines any intact batch among that. Where it finds a
+//! loss, it keeps the evidence, so the next start finds it too. Indexes and epoch checkpoints are derived, and simply rebuilt.
+//!
+//! # Steps
+//!
+//! 1. `leftovers` completes or undoes an interrupted compaction, and `restore` takes the operator's backups.
+//! 2. `audit` compares names and sizes with the list, and the tables in `cases` give each segment its verdict.
+//! 3. `loader` finds where each segment ends. It scans only what the verdict and [`Trust`] leave in doubt; `inspection` reads the
+//!    suspect segments completely. Before and after it, `symptoms` looks for losses of the log as a whole.
+//! 4. `rebuild` checks the derived files against the summary, and `replay` restores the producers.
+//! 5. After a kill, `verify` checks the checksums of the unsynced records while the log already serves.
+//!
+//! # Example
+//!
+//! A node is copied while it runs and again after it has stopped, and the second copy deletes nothing. In between, compaction has
+//! merged the segments 0 and 40. The copy also cuts segment 80 short.
+//!
+//! ```text
+//! list (Exact)   0..80: 900 bytes            80..120: 4000 bytes   120..130: 1000 bytes
+//! files          0: 900      40: 4000        80: 3000              120: 1000
+//! facts          SameSize    Unneeded        Resized               SameSize
+//! verdicts       Unchanged   Stale           Lost                  Unchanged
+//! ```
+//!
+//! Segment 40 is quarantined, and recovery fails with segment 80. A replicated log goes on to a [`repair`](crate::repair). An only
+//! replica is recovered again by [`Recovery::run_despite_damage`], now with segment 80 as `Suspect`. Its inspection finds intact
+//! batches up to offset 110, so the log opens, and only reads of 110 to 119 fail.
+//!
+//! # Limits
+//!
+//! Recovery does not find a flipped bit inside a segment, which takes a scrub, or an older copy of the whole log directory, which
+//! only other nodes can tell. With an outdated list it also misses an older version of a compacted segment, whole batches that were
+//! cut out of one, and the loss of all files of the first segment on every replica. `FAULT_MODEL.md` lists what that can cost.
 
 pub(crate) mod audit;
+mod cases;
 pub(crate) mod index_check;
 mod inspection;
 pub(crate) mod leftovers;
@@ -9,6 +54,7 @@ mod rebuild;
 mod replay;
 mod restore;
 pub(crate) mod summary;
+pub(crate) mod symptoms;
 pub(crate) mod tail;
 pub(crate) mod verify;
 
@@ -21,11 +67,13 @@ use crate::{
     Config, Disk, Error, ErrorKind, Evidence, Identity, Log, Open, Reason, SegmentList, Span, Summary, checkpoint,
     names,
 };
-use audit::{Audit, Certainty, Verdict};
+use audit::Audit;
+use cases::{Certainty, Verdict};
 use leftovers::Contents;
 use loader::Loader;
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use symptoms::Examination;
 use types::{LeaderEpoch, Now, Offset};
 
 /// How the previous run ended, which determines how much data recovery can trust.
@@ -137,7 +185,7 @@ impl<D: Disk> Recovery<D> {
         log.restore_segments(self.now, list, &mut contents, &mut report.notes);
         let audit = Audit::new(self, (evidence, list), &contents, damaged)?;
         self.remove_stale_segments(&mut log, &audit, &mut contents, &mut report)?;
-        audit.check(self, evidence, &contents)?;
+        Examination { recovery: self, audit: &audit, contents: &contents }.check_files(&mut log)?;
         // Retention may have deleted a damaged segment since.
         let local_start = contents
             .remote_start
@@ -204,7 +252,7 @@ impl<D: Disk> Recovery<D> {
         report: &mut Report,
     ) -> Result<(), Error> {
         for base in audit.with_verdict(Verdict::Stale) {
-            let first = audit.summary.map(|summary| summary.first).filter(|first| base < *first);
+            let first = audit.summary().map(|summary| summary.first).filter(|first| base < *first);
             let permit = match first.and_then(|first| log.permit_below_start(first)) {
                 Some(permit) => permit,
                 None => log.authorize(self.now, Span::From(base), Reason::Stale)?,
@@ -234,15 +282,16 @@ impl<D: Disk> Recovery<D> {
             log.epochs.mark_unconfirmed(self.recovery_point.max(local_start.unwrap_or_default()));
         }
         Loader::new(self, audit, contents, log, report).run(stored.unwrap_or(&Epochs::default()))?;
-        audit.finish(self.partition_dir(), log)?;
+        Examination { recovery: self, audit, contents }.check_loaded(log)?;
         log.epochs.drop_unconfirmed();
         if stored.is_none() {
             log.epochs.clear();
         }
-        let is_wrong = stored.is_none() || audit.summary.map_or(Ok(false), |summary| log.has_wrong_epochs(&summary))?;
+        let is_wrong =
+            stored.is_none() || audit.summary().map_or(Ok(false), |summary| log.has_wrong_epochs(&summary))?;
         if is_wrong
             && log.rebuild_epochs()?
-            && let Some(summary) = audit.summary.filter(|it| log.must_have_epochs_of(it, audit))
+            && let Some(summary) = audit.summary().filter(|it| log.must_have_epochs_of(it, audit))
             && !summary.confirms(&log.epochs)
         {
             let what = "the leader epochs of this or a later segment differ from the last checkpoint";
@@ -262,9 +311,9 @@ impl<D: Disk> Recovery<D> {
     ) -> Result<Option<(LeaderEpoch, Offset)>, Error> {
         let is_new = |entry: &(LeaderEpoch, Offset)| stored.is_none_or(|it| it.entries().binary_search(entry).is_err());
         let mut new = Vec::from_iter(log.epochs.entries().iter().copied().filter(is_new));
-        if !audit.is_repairable {
+        if !audit.is_repairable() {
             // Only what is certain counts, because no repair follows.
-            let known = stored.zip(audit.summary).filter(|(stored, summary)| summary.confirms(stored));
+            let known = stored.zip(audit.summary()).filter(|(stored, summary)| summary.confirms(stored));
             new.retain(|(epoch, start)| {
                 known.is_some_and(|(stored, it)| {
                     Some(*epoch) > stored.latest() && *start < it.end.min(audit.required_end)
@@ -275,13 +324,13 @@ impl<D: Disk> Recovery<D> {
         if let Some(stored) = stored.filter(|_| self.trust != Trust::PowerLost) {
             return Ok(new.into_iter().find(|(epoch, _)| Some(*epoch) > stored.latest()));
         }
-        if let Some((stored, summary)) = stored.zip(audit.summary)
+        if let Some((stored, summary)) = stored.zip(audit.summary())
             && summary.confirms(stored)
             && let Some(wrong) = log.find_moved_epoch_start(stored, summary.end)?
         {
             return Ok(Some(wrong));
         }
-        let summary = audit.summary.filter(|it| it.end <= log.end && it.confirms(&log.epochs));
+        let summary = audit.summary().filter(|it| it.end <= log.end && it.confirms(&log.epochs));
         for (epoch, start) in new.into_iter().filter(|(_, start)| summary.is_none_or(|it| it.end <= *start)) {
             let Some((_, first)) = log.seek(start)? else { continue };
             let next = log.seek(first.header.next_offset())?.map(|(_, next)| next.header.leader_epoch);
@@ -357,7 +406,7 @@ impl<D: Disk> Recovery<D> {
     /// Without the marker the log would start at its first segment, and as the leader delete the remote records.
     fn restore_remote_marker(&self, audit: &Audit, contents: &mut Contents, report: &mut Report) -> Result<(), Error> {
         let first = contents.segments.first().copied();
-        let had_marker = audit.summary.is_some_and(|it| it.has_remote_records && Some(it.first) == first);
+        let had_marker = audit.summary().is_some_and(|it| it.has_remote_records && Some(it.first) == first);
         if had_marker && contents.remote_start.is_none() && Some(self.start_offset) < first {
             let path = names::path(&self.identity.folder, self.start_offset, names::REMOTE);
             self.disk.open(&path, Open::Create)?;
@@ -415,7 +464,7 @@ impl<D: Disk> Recovery<D> {
     ) -> Result<(), Error> {
         let first = log.segments.first().map_or(self.start_offset, |segment| segment.base);
         log.start = self.start_offset.max(remote_start.map_or(first, |remote| remote.min(first)));
-        if log.start > self.start_offset && audit.summary.is_some() {
+        if log.start > self.start_offset && audit.summary().is_some() {
             let (before, start) = (self.start_offset, log.start);
             report
                 .notes
@@ -441,7 +490,7 @@ impl<D: Disk> Recovery<D> {
         // A repair or an older copy may have brought back values, which would outlive their tombstones below the cleaner offset.
         let is_confirmed =
             |it: Summary| audit.confirms_sealed() && it.first < self.cleaned_to && self.cleaned_to <= it.active;
-        let is_clean = self.cleaned_to <= log.end && audit.summary.is_none_or(is_confirmed);
+        let is_clean = self.cleaned_to <= log.end && audit.summary().is_none_or(is_confirmed);
         log.cleaning.reset(if is_clean { self.cleaned_to.max(log.start) } else { log.start });
         if self.recovery_point > Offset::ZERO {
             log.durability.directory_synced();

@@ -5,7 +5,8 @@
 
 use crate::producers::read_marker;
 use crate::read::timestamps::read_batch;
-use crate::recovery::audit::{Audit, Certainty, Verdict};
+use crate::recovery::audit::Audit;
+use crate::recovery::cases::{Certainty, Verdict};
 use crate::recovery::summary::{aborted_digest, times_digest};
 use crate::segment::batches::BatchReader;
 use crate::segment::list::Listed;
@@ -71,12 +72,12 @@ impl<D: Disk> Log<D> {
     pub(crate) fn must_have_epochs_of(&self, summary: &Summary, audit: &Audit) -> bool {
         let is_unchanged = !summary.is_interrupted && summary.end <= audit.required_end && !self.config.cleanup.compact;
         let has_same_start = self.segments.first().is_some_and(|first| first.base == summary.first);
-        audit.is_repairable && is_unchanged && has_same_start && summary.own_epochs_from <= summary.first
+        audit.is_repairable() && is_unchanged && has_same_start && summary.own_epochs_from <= summary.first
     }
 
     /// Makes sure of each segment's largest timestamp, which comes from its time index and decides its retention.
     pub(crate) fn check_time_indexes(&mut self, audit: &Audit, report: &mut Report) -> Result<(), Error> {
-        let Some(summary) = audit.summary else { return self.check_earlier_timestamps(report) };
+        let Some(summary) = audit.summary() else { return self.check_earlier_timestamps(report) };
         let sealed = self.sealed_in(&summary);
         let matches = |log: &Log<D>| times_digest(&log.segments[sealed.clone()]) == summary.sealed_times;
         for at in if matches(self) { sealed.end } else { 0 }..self.segments.len() {
@@ -179,7 +180,7 @@ impl<D: Disk> Log<D> {
         report: &mut Report,
     ) -> Result<(), Error> {
         let dir = PartitionDir { disk: &self.disk, path: &self.identity.folder };
-        let recent = audit.summary.map_or(Offset::ZERO..Offset::ZERO, |summary| summary.active..summary.end);
+        let recent = audit.summary().map_or(Offset::ZERO..Offset::ZERO, |summary| summary.active..summary.end);
         let mut recent_digest: u32 = 0;
         for segment in self.segments.iter_mut().filter(|segment| segment.has_aborted) {
             let (entries, _) = txn_index::read_all(dir, segment.base)?;
@@ -193,7 +194,7 @@ impl<D: Disk> Log<D> {
         let is_unlisted = |it: &Segment<D::File>| audit.expected(it.base).aborted_digest != Some(it.aborted_digest);
         let mut suspects = self.segments.iter().filter(|it| audit.verdict(it.base) == Verdict::Suspect);
         let suspect = suspects.find(|it| it.damage.is_none() || is_unlisted(it)).map(|it| it.base);
-        let changed = match audit.summary {
+        let changed = match audit.summary() {
             Some(summary) if let Some(base) = self.first_changed_index(&summary, audit) => Some(base),
             Some(summary)
                 if recent_digest != summary.active_aborted

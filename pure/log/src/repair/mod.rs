@@ -1,8 +1,43 @@
 //! Finds damage in a log's files, and replaces it with another replica's records.
 //!
-//! Scrubbing verifies an open log. Everything else works on the files of a log that is closed or cannot be opened, except
-//! [`Salvage`], which only reads and tolerates concurrent changes. Each step leaves files that the next survey understands,
-//! so a crash needs no marker.
+//! # Problem
+//!
+//! Copying a damaged replica again from its leader is slow, and gives up records that only this replica may have: the leader can
+//! be damaged too, somewhere else. So a repair fetches only the damaged offsets, from any replica or from the bucket. But the same
+//! offsets of another replica can hold other records, if its history has diverged or it has compacted them differently.
+//!
+//! # Invariant
+//!
+//! A hole is filled only with batches that are shown to be this log's own (`hole`): their checksums match, the source has the same
+//! batches on both sides, and compaction cannot have made a difference. Whatever is replaced or removed is quarantined first. Each
+//! step leaves files that the next survey understands, so a crash needs no marker.
+//!
+//! # Steps
+//!
+//! | Step | Runs on | Result |
+//! |---|---|---|
+//! | [`Scrub`] | An open log | An error that closes the log. Recovery and reads find damage too |
+//! | [`Action::Survey`] | The closed log | Its holes, each with the intact batch behind it, its [`Anchor`] |
+//! | [`Salvage`] | Another replica, open or not | The intact batches that it has for a hole |
+//! | [`Action::Patch`] | The closed log | The hole is filled in place |
+//! | [`Action::Finish`] | The closed log | It can be opened: without its damaged tail, empty, or without what the operator gave up |
+//!
+//! The broker's `replicas::repair::plan` chooses the steps and the sources.
+//!
+//! # Example
+//!
+//! Replica A has a flipped bit in the batch of offsets 20 to 29, and B one in that of 50 to 59. There is no third copy.
+//!
+//! ```text
+//! A   | 0..20 | damaged | 30..50 | 50..60  | 60..70 |
+//! B   | 0..20 | 20..30  | 30..50 | damaged | 60..70 |
+//! ```
+//!
+//! A's survey finds the hole 20..30, with the batch at 30 as its anchor. B returns its batch at 20, and its own batch at 30 has the
+//! anchor's epoch and checksum, so both logs have the same history up to there. A writes the batch over the damaged bytes. B gets
+//! 50..60 from A in the same way, and no record is lost. Had B compacted 20..30, its bytes would not have the size of the hole,
+//! and A would refuse them: they could lack a tombstone that A needs. A is then copied again, once it has a leader that has passed
+//! a scrub.
 
 mod filler;
 mod hole;
@@ -10,6 +45,7 @@ mod neighbors;
 mod rewrite;
 mod salvage;
 mod scrub;
+mod sizes;
 mod survey;
 pub(crate) mod walk;
 

@@ -7,6 +7,7 @@ use super::{Salvaged, Wanted};
 use crate::epochs::{Epochs, KnownEpochs};
 use crate::recovery::audit::{self, Audit};
 use crate::recovery::leftovers::{self, Contents};
+use crate::recovery::symptoms;
 use crate::segment::fingerprints::FOREIGN;
 use crate::segment::list::Digest;
 use crate::segment::{gaps, log_path};
@@ -40,7 +41,7 @@ pub struct Survey {
     pub(super) is_foreign: bool,
     /// They may be an older copy, whose last records were never committed.
     may_be_stale: bool,
-    has_unlocated_damage: bool,
+    pub(super) has_unlocated_damage: bool,
     /// It had a hole or a damaged tail when it was taken.
     has_findings: bool,
 }
@@ -78,7 +79,6 @@ impl Survey {
         let audit = Audit::new(recovery, (evidence, list), &contents, None)?;
         Surveyor {
             recovery,
-            evidence,
             audit: &audit,
             contents: &contents,
             has_own_batch: false,
@@ -98,40 +98,8 @@ impl Survey {
         let has_shrunk = evidence.summary.is_some_and(|summary| summary.is_interrupted && survey.end < summary.end);
         survey.has_findings = !survey.holes.is_empty() || has_shrunk;
         survey.holes.truncate(unanchored);
-        survey.compare_sizes(&audit, evidence);
+        survey.compare_sizes(&audit);
         Ok(survey)
-    }
-
-    /// The listed sizes show how many bytes each hole has lost, and losses that no hole explains.
-    fn compare_sizes(&mut self, audit: &Audit, evidence: Evidence) {
-        // Compaction may have followed any list but a final one.
-        let is_comparable = evidence.is_final || !self.is_compacted;
-        let is_size_known = is_comparable || audit.resized().count() == 1;
-        for hole in self.holes.iter_mut().filter(|hole| hole.is_at_end && is_size_known) {
-            hole.lost_bytes = (-audit.growth(hole.segment..hole.offsets.end)).try_into().unwrap_or(0);
-        }
-        let growth_of = |base: Offset| audit.growth(base..base.next());
-        let hides_loss = |base: Offset| growth_of(base) < 0 && self.has_only_gaps_in(base);
-        // Damaged bytes between consecutive offsets were either added, or a base offset or the name of a segment is wrong.
-        let is_misplaced = |hole: &Hole| {
-            let was_added =
-                !hole.bytes.is_empty() && growth_of(hole.segment) == i64::from(hole.bytes.end - hole.bytes.start);
-            hole.offsets.is_empty() && hole.offsets.end >= self.start && !was_added
-        };
-        // A log that failed has not changed since its list, so whole batches are gone if no hole explains other sizes.
-        let is_explained = self.tail.is_some() || self.holes.iter().any(|hole| hole.is_at_end);
-        let is_frozen = evidence.summary.is_some_and(|it| it.is_interrupted && it.end <= self.end && !is_explained);
-        self.has_unlocated_damage |= is_frozen && (audit.resized().next().is_some() || audit.has_active_shrunk())
-            || is_comparable
-                && audit.resized().any(|it| it.end > self.start && audit.exists(it.base) && hides_loss(it.base))
-            || self.holes.iter().any(is_misplaced);
-    }
-
-    /// Whether nothing but a gap can explain that the segment at `base` has shrunk.
-    fn has_only_gaps_in(&self, base: Offset) -> bool {
-        self.compacted_to > base
-            && self.holes.iter().all(|hole| hole.segment != base || !hole.is_at_end)
-            && self.tail.as_ref().is_none_or(|tail| tail.segment > base)
     }
 
     #[must_use]
@@ -269,7 +237,6 @@ impl Survey {
 
 struct Surveyor<'a, D: Disk> {
     recovery: &'a Recovery<D>,
-    evidence: Evidence,
     audit: &'a Audit,
     contents: &'a Contents,
     has_own_batch: bool,
@@ -283,7 +250,7 @@ impl<D: Disk> Surveyor<'_, D> {
     fn run(mut self) -> Result<(), Error> {
         let segments = &self.contents.segments;
         let deleted = segments.partition_point(|base| *base <= self.survey.start).saturating_sub(1);
-        if let Some(from) = audit::lost_head(self.recovery, self.evidence, self.contents) {
+        if let Some(from) = symptoms::lost_head(self.recovery, self.audit.evidence, self.contents) {
             self.add(from, 0..0, from..segments[0], "the file is missing");
         }
         let digest_of = self.audit.digests(self.recovery, &self.survey.stored_epochs.all);
@@ -308,16 +275,16 @@ impl<D: Disk> Surveyor<'_, D> {
             return Err(Error::Corrupt { path: log_path(dir, base), position: 0, why });
         }
         let is_current = |it: &Summary| (it.active, it.active_bytes) == (base, length);
-        let final_end = self.evidence.summary.filter(is_current).map(|summary| summary.end);
+        let final_end = self.audit.evidence.summary.filter(is_current).map(|summary| summary.end);
         let limit = next.or(final_end).unwrap_or(reach(base));
         let is_unbounded = next.or(final_end).is_none();
         let epochs = self.survey.stored_epochs.clone();
         let suspect = self.audit.list.get(base).filter(|listed| listed.is_suspect);
-        let suspect = suspect.filter(|listed| listed.bytes == Some(length) || self.evidence.is_only_replica);
+        let suspect = suspect.filter(|listed| listed.bytes == Some(length) || self.audit.evidence.is_only_replica);
         let digest = suspect.map_or(digest, |listed| listed.digest);
         let mut walk = Walk::new((&file, length), limit, &epochs.all, Place::start_of(base)).expecting(digest);
         let (mut after, before) = (base, self.survey.clone());
-        let has_failed = self.evidence.summary.is_some_and(|summary| summary.is_interrupted);
+        let has_failed = self.audit.evidence.summary.is_some_and(|summary| summary.is_interrupted);
         let is_replaced = has_failed && self.audit.list.contradicts(&walk.head(base));
         while let Some(part) = walk.next() {
             match part {
@@ -393,7 +360,7 @@ impl<D: Disk> Surveyor<'_, D> {
     fn leaves_gap(&self, header: &Header, after: Offset) -> bool {
         header.base_offset > after
             && !self.is_open()
-            && self.evidence.summary.is_none_or(|it| it.end != header.next_offset())
+            && self.audit.evidence.summary.is_none_or(|it| it.end != header.next_offset())
     }
 
     /// Whether the last hole has no intact batch behind it yet.

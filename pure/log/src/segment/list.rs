@@ -4,6 +4,16 @@
 //! A roll therefore needs no further write or fsync. The list is exact after a clean shutdown, and after a crash as old
 //! as the last checkpoint. Kafka does not maintain it, so it is dropped once Kafka has used the directory. The next
 //! start then takes the sizes from the files, and the next scrub adds the digests.
+//!
+//! The cheaper a field is to check, the sooner it is checked:
+//!
+//! | Field | Compared |
+//! |---|---|
+//! | The offsets and the size | At startup |
+//! | `head`, the fingerprints of the first batches | At startup, and before a follower, a move, an upload or a repair reads the segment |
+//! | `digest`, of all batch headers | By scrubs, repairs and compaction, which also reads its output back |
+//! | `aborted_digest`, of the transaction index | At startup, and whenever the index is used |
+//! | `is_suspect` | Such a segment is read completely at each start, so a restored file is noticed |
 
 use super::Segment;
 use super::fingerprints::{Fingerprint, Head};

@@ -1,4 +1,15 @@
 //! Runs the repairs of this shard's damaged replicas, and reads records for those of other brokers.
+//!
+//! A damaged replica is closed, and reports its damage to the controller, which takes it out of the ISR and the eligible replicas.
+//! Only then may its files change: a shorter log must never be elected on the strength of the records that it had. `plan` then
+//! chooses one step at a time, a job of [`log::repair`] or a request to a peer, and this module runs it and feeds back the result.
+//!
+//! ```text
+//! Survey -> wait for the controller -> for each hole: Salvage from a peer or the bucket, Patch -> Finish -> load again
+//! ```
+//!
+//! If a round over all sources leaves a hole, the replica waits and tries again, or is copied anew from a leader that has passed a
+//! scrub and has all records that this replica knew to be committed. An only replica opens with its damage (`unreadable`).
 
 mod plan;
 mod unreadable;
