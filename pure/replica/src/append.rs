@@ -197,7 +197,7 @@ impl<D: Disk> Replica<D> {
         let is_gap_retriable = now.at < leading.sequence_grace_until || may_be_deposed;
         leading.before_append(now.at, log.end_offset());
         let appended = log.append(now, &mut batches, epoch, origin);
-        let log_start_offset = log.start_offset();
+        let log_start_offset = log.durable_start_offset();
         self.track_disk_full(now.at, &appended);
         let appended = match appended {
             Ok(appended) => appended,

@@ -163,11 +163,11 @@ impl<D: Disk> Replica<D> {
         self.awaits_start_checkpoint = true;
     }
 
-    /// Returns the log start offset if the deletion of a segment waits for its checkpoint, and none is under way.
+    /// Returns the log start offset if it needs a checkpoint, and none is under way.
     pub fn request_start_checkpoint(&mut self) -> Option<Offset> {
         let log = self.log().filter(|_| !self.awaits_start_checkpoint())?;
-        let (previous, start) = (log.outdated_start_checkpoint()?, log.start_offset());
-        self.await_start_checkpoint(previous);
+        let start = Some(log.start_offset()).filter(|start| log.durable_start_offset() < *start)?;
+        self.awaits_start_checkpoint = true;
         Some(start)
     }
 
@@ -179,6 +179,7 @@ impl<D: Disk> Replica<D> {
     /// A checkpoint has this log start offset. Returns a later one that still needs its own.
     pub fn start_checkpointed(&mut self, start: Offset) -> Option<Offset> {
         self.log.iter_mut().for_each(|log| log.set_checkpointed_start(start));
+        self.waiters.change();
         let later = self.log().map(log::Log::start_offset).filter(|current| *current > start);
         self.awaits_start_checkpoint = later.is_some();
         later

@@ -140,6 +140,10 @@ impl<D: Disk> Replica<D> {
         let mut slice = Slice { diverging, replicas, ..self.empty_slice()? };
         let Slice { high_watermark, last_stable_offset, .. } = slice;
         let log = self.online()?;
+        if request.fetcher.is_some() {
+            // Followers checkpoint it at the same time as the leader.
+            slice.log_start_offset = log.start_offset();
+        }
         if slice.diverging.is_some() {
             return Ok(slice);
         }
@@ -206,7 +210,7 @@ impl<D: Disk> Replica<D> {
             pieces: Vec::new(),
             high_watermark,
             last_stable_offset,
-            log_start_offset: log.start_offset(),
+            log_start_offset: log.durable_start_offset(),
             log_end_offset: log.end_offset(),
             leader_epoch,
             aborted: Vec::new(),

@@ -34,6 +34,8 @@ pub struct Promise {
     /// The high watermark in Fetch responses never decreases. A new leader may report a stale one (KIP-207); only
     /// ListOffsets waits until it has caught up (F10).
     pub high_watermark_lasts: bool,
+    /// The log start offset in responses never decreases, unless a disk was full. A new leader may have a lower one (F11).
+    pub log_start_lasts: bool,
     /// Duplicates are detected even after a producer's records are deleted. A replica that starts at its leader's log
     /// start offset knows only the producers of the remaining records, and may become leader (F9).
     pub producers_last: bool,
@@ -48,6 +50,8 @@ struct PartitionState {
     acknowledged_at: BTreeMap<Offset, Timestamp>,
     /// Each increase of the high watermark, and when it was observed.
     high_watermarks: Vec<(Instant, Offset)>,
+    /// The same for the log start offset.
+    log_starts: Vec<(Instant, Offset)>,
     keys: BTreeMap<Id, Option<Vec<u8>>>,
     /// The earlier offsets of duplicated records.
     repeated: BTreeMap<Offset, Id>,
@@ -427,6 +431,28 @@ impl Oracle {
         }
         let lasts = self.promise.high_watermark_lasts;
         self.saw_high_watermark(now, &consumed.spot, consumed.high_watermark, consumed.asked_at, lasts);
+        self.saw_log_start(now, &consumed.spot, consumed.log_start_offset, consumed.asked_at);
+    }
+
+    /// Checks a log start offset against those that any client had received before it was requested.
+    pub fn saw_log_start(
+        &mut self,
+        now: Instant,
+        topic_partition: &TopicPartition,
+        seen: Offset,
+        requested_at: Instant,
+    ) {
+        // Old versions of Fetch have none.
+        if !self.promise.log_start_lasts || self.first_full.is_some() || seen == Offset::NONE {
+            return;
+        }
+        let (topic, partition) = topic_partition;
+        let history = &mut self.facts.entry(topic_partition.clone()).or_default().log_starts;
+        let known = history.iter().rev().find(|(at, _)| *at < requested_at).map_or(Offset::ZERO, |(_, offset)| *offset);
+        assert!(seen >= known, "{topic}-{partition}: the log start offset was {known} and is {seen}");
+        if history.last().is_none_or(|(_, last)| *last < seen) {
+            history.push((now, seen));
+        }
     }
 
     fn saw_high_watermark(

@@ -3,7 +3,7 @@
 //! A replica or coordinator holds only a waiter id, which this registry maps to the operation and its caller. A waiter
 //! ends when it fires, times out or is cancelled.
 
-use crate::interface::operation::{CallId, PartitionOp, ReplyTo};
+use crate::interface::operation::{CallId, Outcome, PartitionOp, ReplyTo};
 use std::collections::BTreeSet;
 use types::{HashMap, Instant, Offset, ShardId, TopicPartition};
 
@@ -19,6 +19,8 @@ pub(crate) enum Wait {
     Remote { partition: TopicPartition, op: PartitionOp, until: Instant },
     /// A DeleteRecords request that waits for the followers.
     LogStart { partition: TopicPartition, offset: Offset, until: Instant },
+    /// A ListOffsets result that reveals the log start offset `start`, and waits for its checkpoint.
+    DurableStart { partition: TopicPartition, start: Offset, listed: Box<Outcome> },
     /// A command that a coordinator holds (a join, a sync) or whose records are not committed yet.
     Coordinator,
     /// A share fetch that waits for records.

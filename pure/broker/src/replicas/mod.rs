@@ -124,7 +124,7 @@ pub(crate) enum Event {
     DirectoryFailed(usize),
     /// The partition or its move needs a checkpoint. `checkpointed` must follow it.
     AwaitsCheckpoint { partition: TopicPartition, move_id: Option<u64> },
-    /// After the next checkpoint, a follower reports this log start offset, and the segments below it are deleted.
+    /// After the next checkpoint, the replica reports this log start offset, and the segments below it are deleted.
     AwaitsStartCheckpoint { partition: TopicPartition, start: types::Offset },
     /// A compaction removes its tombstones and markers after the next checkpoint.
     AwaitsPurgeCheckpoint(TopicPartition),

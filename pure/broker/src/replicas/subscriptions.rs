@@ -36,7 +36,8 @@ struct Subscription {
 pub(super) struct Visible {
     is_leader: bool,
     epochs: (LeaderEpoch, PartitionEpoch),
-    log_start_offset: Offset,
+    /// As followers and as consumers see it.
+    log_start_offsets: [Offset; 2],
     log_end_offset: Offset,
     /// The high watermark and the last stable offset.
     committed: [Offset; 2],
@@ -48,7 +49,7 @@ impl Visible {
         replica.log().map(|log| Visible {
             is_leader: replica.is_leader(),
             epochs: (replica.leader_epoch(), replica.partition_epoch()),
-            log_start_offset: log.start_offset(),
+            log_start_offsets: [log.start_offset(), log.durable_start_offset()],
             log_end_offset: log.end_offset(),
             committed: [replica.high_watermark(), replica.last_stable_offset()],
         })
@@ -155,7 +156,7 @@ mod tests {
         Visible {
             is_leader: true,
             epochs: (LeaderEpoch(1), PartitionEpoch(1)),
-            log_start_offset: Offset(0),
+            log_start_offsets: [Offset(0); 2],
             log_end_offset: Offset(end),
             committed: [Offset(committed); 2],
         }
@@ -194,7 +195,7 @@ mod tests {
             Some(Visible { is_leader: false, ..before }),
             Some(Visible { epochs: (LeaderEpoch(2), PartitionEpoch(1)), ..before }),
             Some(Visible { epochs: (LeaderEpoch(1), PartitionEpoch(2)), ..before }),
-            Some(Visible { log_start_offset: Offset(1), ..before }),
+            Some(Visible { log_start_offsets: [Offset(1); 2], ..before }),
             None,
         ] {
             assert_eq!(notified(&mut subscribed(), 1, state), [(1, true), (2, true)]);

@@ -2,8 +2,12 @@
 
 use crate::brokers::Brokers;
 use crate::control_shard::start;
-use crate::directories::{create, produce};
+use crate::directories::{create, fetch_from, produce};
+use crate::share_partitions::queue::alter_configs;
 use log::Disk;
+use metadata::config::ResourceKind::Topic;
+use types::ErrorCode;
+use wire::{DeleteRecordsRequest, FetchRequest, ListOffsetsRequest};
 
 const INTERVAL_MS: u64 = 60_000;
 
@@ -56,4 +60,47 @@ fn a_slow_job_does_not_overwrite_the_final_checkpoints() {
     assert_eq!(brokers.release_jobs(), 1);
     assert!(brokers.disks[0][0].exists(".kafka_cleanshutdown"));
     assert_eq!(high_watermarks(&brokers), "0\n1\nt 0 2\n");
+}
+
+#[test]
+fn a_log_start_offset_is_reported_only_once_a_kill_cannot_undo_it() {
+    use wire::delete_records_request::{DeleteRecordsPartition, DeleteRecordsTopic};
+    use wire::fetch_request::{FetchPartition, FetchTopic};
+    use wire::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
+    let partitions = vec![DeleteRecordsPartition { offset: 1, ..Default::default() }];
+    let topics = vec![DeleteRecordsTopic { name: "t".into(), partitions, ..Default::default() }];
+    let delete = DeleteRecordsRequest { topics, timeout_ms: 60_000, ..Default::default() };
+    let partitions = vec![ListOffsetsPartition { timestamp: -2, current_leader_epoch: -1, ..Default::default() }];
+    let topics = vec![ListOffsetsTopic { name: "t".into(), partitions, ..Default::default() }];
+    let list = ListOffsetsRequest { replica_id: -1, topics, ..Default::default() };
+    let partitions = vec![FetchPartition { fetch_offset: 1, current_leader_epoch: -1, ..Default::default() }];
+    let topics = vec![FetchTopic { topic: "t".into(), partitions, ..Default::default() }];
+    let fetch = FetchRequest { session_epoch: -1, topics, ..Default::default() };
+    let fetched = |brokers: &mut Brokers| brokers.exchange(1, 12, &fetch).responses[0].partitions[0].log_start_offset;
+
+    for is_retention in [false, true] {
+        let mut brokers = Brokers::start(1, 1, 2, &[("log.retention.check.interval.ms", "100")]);
+        create(&mut brokers, "t", 1, 1);
+        produce(&mut brokers, 1, "t", 0, "a");
+        brokers.sleep_ms(2000);
+        brokers.hold_checkpoints();
+        let [deleter, lister] = [0, 1].map(|shard| brokers.connect_to_shard(1, shard));
+        match is_retention {
+            true => alter_configs(&mut brokers, 1, (Topic, "t"), &[("retention.bytes", "0")]).expect("it is valid"),
+            false => brokers.send(deleter, 2, &delete),
+        }
+        brokers.sleep_ms(3000);
+        assert_eq!(fetch_from(&mut brokers, 1, "t", 0, 0), Err(ErrorCode::OFFSET_OUT_OF_RANGE));
+        brokers.send(lister, 7, &list);
+        assert!(brokers.is_waiting(lister), "the offset is not durable");
+        assert_eq!(fetched(&mut brokers), 0);
+
+        brokers.release_jobs();
+        brokers.sleep_ms(100);
+        assert_eq!(brokers.take::<ListOffsetsRequest>(lister, 7).topics[0].partitions[0].offset, 1);
+        assert_eq!(fetched(&mut brokers), 1);
+        brokers.restart(1, &[0]);
+        brokers.sleep_ms(2000);
+        assert_eq!(fetched(&mut brokers), 1);
+    }
 }

@@ -148,7 +148,9 @@ fn retention_deletes_many_segments_in_slices() {
         fill(&mut brokers, partitions, segments, 1);
         assert_eq!(files(&disk, ".log").len(), 400);
         delete(&mut brokers, partitions, -1);
-        let (mut deleted, mut slices) = (0, 0);
+        // The first slice follows the checkpoint that the response has waited for.
+        let (mut deleted, mut slices) = (files(&disk, ".log.deleted").len(), 0);
+        assert!(deleted <= 32, "{deleted} before the response");
         let mut renames = disk.counts().renames;
         for _ in 0..1500 {
             brokers.sleep_ms(1);

@@ -101,6 +101,12 @@ impl<D: Disk> Log<D> {
         self.gate.checkpointed_start
     }
 
+    /// The log start offset to report to clients. A crash undoes a higher one until it is checkpointed.
+    #[must_use]
+    pub fn durable_start_offset(&self) -> Offset {
+        self.gate.checkpointed_start.map_or(self.start, |start| start.min(self.start))
+    }
+
     /// The checkpointed log start offset, if a segment's deletion waits for a newer one.
     #[must_use]
     pub fn outdated_start_checkpoint(&self) -> Option<Offset> {

@@ -3,6 +3,7 @@
 use super::SharedOracle;
 use crate::actor::{Actor, ActorInput, ActorOutput};
 use crate::host::{Engine, Host};
+use crate::oracle::Oracle;
 use client::{Admin, Consumer, ConsumerEvent, ConsumerOptions, Options, Reset, Target, TopicPartition};
 use std::collections::{BTreeMap, BTreeSet};
 use types::{Instant, Now, Offset, PartitionIndex, Text};
@@ -129,9 +130,8 @@ impl Auditor {
             let Ok(Response::ListOffsets(response)) = result else { continue };
             for partition in response.topics.iter().flat_map(|topic| &topic.partitions) {
                 if partition.error_code.is_ok() {
-                    if which == LATEST {
-                        self.oracle.borrow_mut().ended(now.at, &topic_partition, Offset(partition.offset), sent_at);
-                    }
+                    let check = if which == LATEST { Oracle::ended } else { Oracle::saw_log_start };
+                    check(&mut self.oracle.borrow_mut(), now.at, &topic_partition, Offset(partition.offset), sent_at);
                     let known = if which == EARLIEST { &mut self.starts } else { &mut self.ends };
                     known.insert(topic_partition.clone(), Offset(partition.offset));
                 }

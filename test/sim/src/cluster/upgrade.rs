@@ -84,8 +84,12 @@ fn run(seed: u64) {
 }
 
 pub(super) fn cluster(seed: u64, kind: Kind) -> Cluster {
-    let mut oracle =
-        Oracle::new(Promise { leader_acks_last: false, high_watermark_lasts: false, producers_last: false });
+    let mut oracle = Oracle::new(Promise {
+        leader_acks_last: false,
+        high_watermark_lasts: false,
+        log_start_lasts: false,
+        producers_last: false,
+    });
     let topic = NewTopic { name: Text::from_static("t0"), partitions: 3, replicas: 3, configs: Vec::new() };
     oracle.natures.insert(topic.name.clone(), Nature::default());
     let scenario = Scenario {

@@ -221,6 +221,7 @@ pub fn run(seed: u64, kind: Option<Kind>, print: bool) -> Outcome {
     let oracle = Rc::new(RefCell::new(Oracle::new(Promise {
         leader_acks_last,
         high_watermark_lasts: alone,
+        log_start_lasts: alone,
         producers_last: alone,
     })));
     let hosts = vec![Sim::host(0)];

@@ -188,6 +188,7 @@ impl Replicas {
         if let Some(later) = replica.start_checkpointed(start) {
             self.await_start_checkpoint(partition, later);
         }
+        self.touch(partition);
         if has_deletions && !context.stopping {
             self.tick_partition(context, partition);
         }

@@ -156,6 +156,14 @@ impl Replicas {
                         context.now.at.plus_ms(context.settings.unsigned("remote.list.offsets.request.timeout.ms"));
                     self.read_remote(context, partition, op, until, to)
                 }
+                PartitionOp::ListOffset { spec, .. } | PartitionOp::ListSegmentOffsets { spec, .. }
+                    if let Some(log) = replica.log().filter(|log| log.durable_start_offset() < log.start_offset())
+                        && spec != OffsetSpec::Latest =>
+                {
+                    let start = log.start_offset();
+                    let listed = self.perform_immediate(context, partition, op);
+                    self.hold_until_durable(context, (partition, start), listed, to)
+                }
                 PartitionOp::Produce { records, acknowledge, claim } if claim != Claim::None => {
                     self.produce_in_transaction(context, partition, (records, acknowledge, to), claim)
                 }

@@ -45,7 +45,8 @@ impl Replicas {
                 self.touch(partition);
                 let silent = [ErrorCode::MESSAGE_TOO_LARGE, ErrorCode::CORRUPT_MESSAGE, ErrorCode::KAFKA_STORAGE_ERROR];
                 let log = self.table.leader(partition).and_then(|replica| replica.log());
-                let log_start_offset = log.filter(|_| !silent.contains(&rejected.code)).map(log::Log::start_offset);
+                let log_start_offset =
+                    log.filter(|_| !silent.contains(&rejected.code)).map(log::Log::durable_start_offset);
                 return Some(Outcome::Rejected { rejected, log_start_offset });
             }
         };

@@ -6,7 +6,7 @@ use crate::interface::operation::{Outcome, PartitionOp, ReplyTo};
 use crate::interface::{Level, Message};
 use crate::replicas::subscriptions::Visible;
 use crate::replicas::{Event, Replicas};
-use replica::Fired;
+use replica::{Fired, Isolation};
 use types::{ErrorCode, Instant, Offset, TopicPartition};
 
 /// How often a DeleteRecords request checks the followers. Polling also notices a changed ISR or leader.
@@ -62,6 +62,7 @@ impl Replicas {
             let level = if discard.is_routine() { Level::Debug } else { Level::Info };
             context.log_about(context.about(partition), level, format!("{}: {discard}", context.title(partition)));
         }
+        self.checkpoint_start(partition);
         if discards.iter().any(|discard| !discard.is_routine() && !discard.is_requested()) {
             self.checkpoint_soon(context);
         } else if discards.iter().any(log::Discard::is_requested) {
@@ -82,6 +83,10 @@ impl Replicas {
                 context.cancel_timer(deadline, Deadline::Waiter(waiter));
                 if code.is_ok() { Outcome::Produced(appended) } else { Outcome::refused(code, "") }
             }
+            Wait::DurableStart { partition, start, listed } => {
+                let outcome = self.hold_until_durable(context, (partition, start), *listed, to);
+                return context.done.extend(outcome.map(|outcome| (to, outcome)));
+            }
             Wait::Warm { .. }
             | Wait::Coordinator
             | Wait::Share
@@ -93,6 +98,37 @@ impl Replicas {
             }
         };
         context.done.push((to, outcome));
+    }
+
+    /// Returns `listed` once a crash can no longer lower the log start offset below `start`. Reporting the checkpointed offset
+    /// instead would send a consumer to records that it cannot read.
+    pub(super) fn hold_until_durable(
+        &mut self,
+        context: &mut Context,
+        (partition, start): (TopicPartition, Offset),
+        listed: Outcome,
+        to: ReplyTo,
+    ) -> Option<Outcome> {
+        let leader = self.table.leader(partition);
+        let Some((durable, replica)) = leader.and_then(|it| Some((it.log()?.durable_start_offset(), it))) else {
+            return Some(Outcome::refused(ErrorCode::NOT_LEADER_OR_FOLLOWER, ""));
+        };
+        if durable >= start {
+            return Some(listed);
+        }
+        let waiter = context.next_id();
+        replica.watch(Isolation::HighWatermark, waiter);
+        let wait = Wait::DurableStart { partition, start, listed: Box::new(listed) };
+        context.waits.insert(waiter, Waiting { to, wait });
+        self.checkpoint_start(partition);
+        None
+    }
+
+    /// Requests a checkpoint if the log start offset has risen.
+    pub(super) fn checkpoint_start(&mut self, partition: TopicPartition) {
+        if let Some(start) = self.table.replica(partition).and_then(replica::Replica::request_start_checkpoint) {
+            self.await_start_checkpoint(partition, start);
+        }
     }
 
     /// Handles a waiter's timeout.
@@ -142,6 +178,7 @@ impl Replicas {
                     context.cancel_timer(deadline, Deadline::Waiter(waiter));
                     self.cancel(partition, waiter);
                 }
+                Wait::DurableStart { partition, .. } => self.cancel(partition, waiter),
                 Wait::Leadership { again_at, .. } => context.cancel_timer(again_at, Deadline::Waiter(waiter)),
                 Wait::Remote { partition, until, .. } => {
                     context.cancel_timer(until, Deadline::Waiter(waiter));
@@ -176,7 +213,9 @@ pub(super) fn await_log_start(
             && replica.low_watermark(|node| state.is_some_and(|state| state.isr.contains(&node))) >= offset
     );
     if log_start_offset >= offset {
-        return Some(Outcome::Deleted { log_start_offset });
+        // The request awaits the checkpoint of `offset`, but not that of a later deletion.
+        let durable = replica.log().map_or(offset, |log| log.durable_start_offset().max(offset));
+        return Some(Outcome::Deleted { log_start_offset: log_start_offset.min(durable) });
     }
     if context.now.at >= until {
         return Some(Outcome::refused(ErrorCode::REQUEST_TIMED_OUT, "timed out waiting for the followers to delete"));
