@@ -273,12 +273,12 @@ impl Context {
     pub fn remote_tuning(&self) -> remote::Tuning {
         let settings = &self.settings;
         remote::Tuning {
-            upload_interval_ms: settings.unsigned("vltava.remote.upload.interval.ms"),
-            sweep_interval_ms: settings.unsigned("vltava.remote.sweep.interval.ms"),
-            task_interval_ms: settings.unsigned("remote.log.manager.task.interval.ms"),
-            upload_bytes_per_second: settings.unsigned("remote.log.manager.copy.max.bytes.per.second"),
-            download_bytes_per_second: settings.unsigned("remote.log.manager.fetch.max.bytes.per.second"),
-            cache_bytes: settings.unsigned("vltava.remote.cache.bytes"),
+            upload_interval_ms: settings.unsigned(setting!("vltava.remote.upload.interval.ms")),
+            sweep_interval_ms: settings.unsigned(setting!("vltava.remote.sweep.interval.ms")),
+            task_interval_ms: settings.unsigned(setting!("remote.log.manager.task.interval.ms")),
+            upload_bytes_per_second: settings.unsigned(setting!("remote.log.manager.copy.max.bytes.per.second")),
+            download_bytes_per_second: settings.unsigned(setting!("remote.log.manager.fetch.max.bytes.per.second")),
+            cache_bytes: settings.unsigned(setting!("vltava.remote.cache.bytes")),
             is_read_only: self.is_bucket_read_only() || !self.image.has_used_bucket(),
             expects_backup: self.image.has_used_bucket(),
             backup_offset: self.image.backed_up_offset().unwrap_or(0),
@@ -288,7 +288,7 @@ impl Context {
                 self.image.deletion_grace_ms(&settings.values).saturating_add(self.time.uncertainty_ms())
             },
             restored_offset: self.image.restored_offset(),
-            skips_uploaded: settings.values.boolean("follower.fetch.last.tiered.offset.enable"),
+            skips_uploaded: settings.get(setting!("follower.fetch.last.tiered.offset.enable")),
         }
     }
 
@@ -298,7 +298,7 @@ impl Context {
     }
 
     pub fn is_bucket_read_only(&self) -> bool {
-        self.settings.values.boolean(metadata::remote_storage::READ_ONLY) || self.image.borrows_bucket()
+        self.settings.get(setting!(metadata::remote_storage::READ_ONLY)) || self.image.borrows_bucket()
     }
 
     pub fn group_config(&self, group: &Text) -> GroupConfig {

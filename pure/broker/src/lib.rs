@@ -4,6 +4,9 @@
 //! inputs arrive through `Shard::handle` and effects leave through its `Outbox`. `shell/server` and the simulator drive
 //! it.
 
+#[macro_use(setting)]
+extern crate metadata;
+
 mod api;
 mod backup;
 mod balancer;
@@ -70,8 +73,8 @@ pub use log_dir::{CheckpointRow, MetaProperties, Missing, stored_damaged_replica
 pub use metadata::acl;
 pub use metadata::condition::MAINTENANCE_WAIT;
 pub use metadata::config;
-pub use metadata::config::Settings;
-pub use metadata::{Image, names, remote_storage, upgrade, zookeeper};
+pub use metadata::config::{Setting, Settings};
+pub use metadata::{Image, names, remote_storage, setting, upgrade, zookeeper};
 pub use metadata_repair::MetadataRepair;
 pub use probe::{
     MemberRequest, api_versions_request, cluster_id_request, read_cluster_id, read_member_request,

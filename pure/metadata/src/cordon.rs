@@ -12,8 +12,11 @@ pub const ALL: &str = "*";
 #[must_use]
 pub fn includes(settings: &Settings, path: &str) -> bool {
     let is_own = |id: &types::Text| id.parse() == Ok(settings.node_id().0);
-    settings.list(crate::balancer::DECOMMISSIONED).iter().any(is_own)
-        || settings.list(SETTING).iter().any(|it| *it == ALL || it.trim_end_matches('/') == path.trim_end_matches('/'))
+    settings.get(setting!(crate::balancer::DECOMMISSIONED)).iter().any(is_own)
+        || settings
+            .get(setting!(SETTING))
+            .iter()
+            .any(|it| *it == ALL || it.trim_end_matches('/') == path.trim_end_matches('/'))
 }
 
 /// Whether all of a broker's log directories are cordoned, as a decommission does too. Its heartbeats tell that only from `metadata.version` 4.3-IV0 on,

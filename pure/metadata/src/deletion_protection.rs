@@ -52,7 +52,7 @@ pub fn check_internal(settings: &Settings, topic: &str) -> Result<(), Refused> {
 impl Settings {
     #[must_use]
     pub fn protects_internal_topics(&self) -> bool {
-        self.boolean(BROKER_SETTING)
+        self.get(setting!(BROKER_SETTING))
     }
 }
 

@@ -60,7 +60,7 @@ impl GroupProtocol {
                 "The {name} group protocol is disabled. Enable it with `kafka-features upgrade --feature {feature}=1`."
             );
         }
-        if self != GroupProtocol::Share && !settings.list(PROTOCOLS).iter().any(|listed| listed == name) {
+        if self != GroupProtocol::Share && !settings.get(setting!(PROTOCOLS)).iter().any(|listed| listed == name) {
             return refuse!(UNSUPPORTED_VERSION, "The {name} group protocol is disabled. Add it to {PROTOCOLS}.");
         }
         Ok(())

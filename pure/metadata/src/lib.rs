@@ -3,13 +3,16 @@
 //! Independent of connections, wire messages and files. The broker appends the controller's records to the metadata log
 //! and applies committed records to its image.
 
+// First, because the other modules use its `setting!`.
+#[macro_use]
+pub mod config;
+
 pub mod acl;
 mod api_error;
 pub mod backup_history;
 pub mod balancer;
 mod cluster_state;
 pub mod condition;
-pub mod config;
 pub mod controller;
 pub mod cordon;
 mod decoding;

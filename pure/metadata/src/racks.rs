@@ -20,7 +20,7 @@ impl Image {
     /// Whether leaders send consumers to a replica in their rack (KIP-392).
     #[must_use]
     pub fn fetches_from_followers(&self, settings: &Settings) -> bool {
-        match settings.text("replica.selector.class") {
+        match settings.get(setting!("replica.selector.class")) {
             Some(selector) => selector.ends_with("RackAwareReplicaSelector"),
             None => cluster_state::get_text(self, FOLLOWER_FETCHING).is_some(),
         }

@@ -14,7 +14,7 @@ impl Image {
 }
 
 pub(crate) fn is_named(settings: &Settings, topic: &str) -> bool {
-    settings.text("vltava.schema.registry.topic").is_some_and(|own| own.as_str() == topic)
+    settings.get(setting!("vltava.schema.registry.topic")).is_some_and(|own| own.as_str() == topic)
 }
 
 pub(crate) fn replacement_record(image: &Image) -> Record {

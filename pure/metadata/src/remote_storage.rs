@@ -22,7 +22,7 @@ const BORROWED: &str = "vltava.remote.borrowed";
 
 #[must_use]
 pub fn is_configured(settings: &Settings) -> bool {
-    settings.text(URL).is_some_and(|url| !url.is_empty())
+    settings.get(setting!(URL)).is_some_and(|url| !url.is_empty())
 }
 
 #[must_use]
@@ -57,7 +57,7 @@ impl Image {
     #[must_use]
     pub fn deletion_grace_ms(&self, settings: &Settings) -> u64 {
         let default = || cluster_state::get_long(self, DEFAULT_GRACE).map_or(0, i64::unsigned_abs);
-        u64::try_from(settings.i64(GRACE)).unwrap_or_else(|_| default())
+        u64::try_from(settings.get(setting!(GRACE))).unwrap_or_else(|_| default())
     }
 
     /// Whether the bucket belongs to the cluster from which this one was restored.
@@ -102,7 +102,7 @@ pub(crate) fn ownership(before: &Image, after: &Image, records: &[Record]) -> Op
 pub(crate) fn protect(image: &Image, settings: &Settings) -> Option<Record> {
     // The URL may be added later.
     let has_bucket = is_configured(settings) || image.has_used_bucket();
-    let is_needed = has_bucket && image.allows_remote_storage() && !settings.boolean(READ_ONLY);
+    let is_needed = has_bucket && image.allows_remote_storage() && !settings.get(setting!(READ_ONLY));
     let (name, value) = (Text::from_static(READ_ONLY), Text::from_static("true"));
     is_needed.then(|| config_record(ResourceKind::Broker, &Text::default(), &name, Some(&value)))
 }

@@ -297,7 +297,7 @@ pub fn level_of(feature_max: impl Fn(&str) -> Option<i16>) -> i16 {
 /// The highest level of this node.
 #[must_use]
 pub fn local_level(settings: &Settings) -> i16 {
-    settings.optional_i64(LEVEL_MAX).and_then(|level| i16::try_from(level).ok()).unwrap_or(LATEST)
+    settings.get(setting!(LEVEL_MAX)).and_then(|level| i16::try_from(level).ok()).unwrap_or(LATEST)
 }
 
 /// The features that this node registers and advertises, with their minimum and maximum.

@@ -2,6 +2,9 @@
 //!
 //! Kafka's protocol and semantics are in `broker`. This crate does not parse requests or segments.
 
+#[macro_use(setting)]
+extern crate broker;
+
 pub mod config;
 mod network;
 mod observability;
@@ -14,12 +17,12 @@ mod storage;
 mod zookeeper;
 
 pub use broker::log::checkpoint;
-pub use broker::schemas;
 pub use broker::types::{limits, memory};
 pub use broker::{
     Found, LastUser, MetaProperties, MetadataRepair, PartitionFate, Recovery, acl, between_brokers,
     stored_damaged_replicas, stored_topic_ids,
 };
+pub use broker::{schemas, setting};
 pub use network::service;
 pub use observability::http::NODE_ID_HEADER;
 pub use observability::startup_task::StartupTask;

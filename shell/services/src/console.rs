@@ -9,6 +9,7 @@ use server::acl::{ANY, Acl, Authorizer, Cidr, Permission, WILDCARD_PRINCIPAL};
 use server::config::{Config, ConsoleListener, Listener};
 use server::extension::{Extension, NodeView};
 use server::memory::Pool;
+use server::setting;
 use std::collections::BTreeSet;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::sync::Arc;
@@ -45,7 +46,7 @@ pub fn prepare(config: &Config, front: Option<Front>) -> Option<(Extension, Bann
     let banner = Banner { is_https, is_open_to_other_hosts, unavailable: console.listener.as_ref().err().cloned() };
     let (listeners, id) = (config.listeners.clone(), config.settings.node_id().0);
     let authorizer = Authorizer::of(&config.settings);
-    let audited = config.settings.list("vltava.audit.events").iter().map(ToString::to_string).collect();
+    let audited = config.settings.get(setting!("vltava.audit.events")).iter().map(ToString::to_string).collect();
     let registry = own_registry(config, front, has_sign_in);
     let extension = move |addresses: &[SocketAddr], view| {
         let node = Node { id, view, authorizer, audited, listener: console.listener.clone().ok() };

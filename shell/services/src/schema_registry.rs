@@ -7,6 +7,7 @@ use server::acl::Authorizer;
 use server::config::{Address, Config, DynamicSecurity, Listener, RegistryApi};
 use server::extension::NodeView;
 use server::service::{self, Socket};
+use server::setting;
 use std::net::{Ipv4Addr, SocketAddr, TcpListener};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -46,7 +47,7 @@ impl Hosted {
             inter_broker: settings.inter_broker,
             advertised: settings.advertised.clone(),
             api_listener: api.map_or(settings.inter_broker, |api| api.listener),
-            audited: config.settings.list("vltava.audit.events").iter().map(ToString::to_string).collect(),
+            audited: config.settings.get(setting!("vltava.audit.events")).iter().map(ToString::to_string).collect(),
         });
         let level = Compatibility::from_name(&settings.compatibility);
         let registry = Registry::new(registry::Options {

@@ -56,7 +56,7 @@ pub(crate) fn start_create(shard: &mut Shard, request: Request, body: CreateDele
         }
     };
     let now = shard.context.now.wall.0;
-    let max_ms = shard.context.settings.values.i64("delegation.token.max.lifetime.ms");
+    let max_ms = shard.context.settings.get(setting!("delegation.token.max.lifetime.ms"));
     let lifetime = if body.max_lifetime_ms > 0 { max_ms.min(body.max_lifetime_ms) } else { max_ms };
     let max_timestamp = now.saturating_add(lifetime);
     let renewers = body.renewers.iter().map(|renewer| Text::from(format!("{USER}:{}", renewer.principal_name)));
@@ -189,11 +189,11 @@ fn may_use_token_apis(requester: &Arc<Requester>) -> bool {
 }
 
 fn secret_key(shard: &Shard) -> Option<Text> {
-    shard.context.settings.values.text(TOKEN_KEY).filter(|key| !key.is_empty()).cloned()
+    shard.context.settings.get(setting!(TOKEN_KEY)).filter(|key| !key.is_empty()).cloned()
 }
 
 fn renewal_ms(shard: &Shard) -> i64 {
-    shard.context.settings.values.i64("delegation.token.expiry.time.ms")
+    shard.context.settings.get(setting!("delegation.token.expiry.time.ms"))
 }
 
 /// The type and the name of a principal.

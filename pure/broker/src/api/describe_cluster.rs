@@ -73,7 +73,7 @@ fn describe_controllers(shard: &Shard, request: &Request, body: &DescribeCluster
     if image.metadata_version() < MetadataVersion::CONTROLLER_REGISTRATION {
         return failure(ErrorCode::UNSUPPORTED_VERSION, "describing the controllers requires metadata.version 3.7-IV0");
     }
-    let listener = shard.context.settings.values.list("controller.listener.names").first();
+    let listener = shard.context.settings.get(setting!("controller.listener.names")).first();
     let node = |controller: &RegisterControllerRecord| {
         let mut endpoints = controller.end_points.iter();
         let named = endpoints.find(|endpoint| listener.is_some_and(|name| name.eq_ignore_ascii_case(&endpoint.name)));

@@ -49,7 +49,7 @@ impl Shard {
 
     /// Whether the connection came through a controller listener.
     pub(crate) fn is_controller_endpoint(&self, connection: ConnId) -> bool {
-        let controller_listeners = self.context.settings.values.list("controller.listener.names");
+        let controller_listeners = self.context.settings.get(setting!("controller.listener.names"));
         let is_named =
             |listener: &Listener| controller_listeners.iter().any(|it| it.eq_ignore_ascii_case(&listener.name));
         self.listener_of(connection).is_none_or(is_named)

@@ -59,7 +59,7 @@ pub(crate) fn start(shard: &mut Shard, request: Request, body: MetadataRequest) 
 /// The requested topics that do not exist and may be created automatically.
 fn topics_to_create(shard: &Shard, request: &Request, body: &MetadataRequest) -> Vec<Text> {
     let allowed = request.version < 4 || body.allow_auto_topic_creation;
-    if !allowed || !shard.context.settings.values.boolean("auto.create.topics.enable") {
+    if !allowed || !shard.context.settings.get(setting!("auto.create.topics.enable")) {
         return Vec::new();
     }
     let names = body.topics.iter().flatten().filter_map(|topic| topic.name.clone());

@@ -28,9 +28,8 @@ const KNOWS_ABORTABLE: i16 = 11;
 
 /// Whether the request's records need verification with the transaction coordinator.
 pub(super) fn claim(shard: &Shard, request: &Request, id: Option<&Text>) -> Claim {
-    let verifies = || {
-        request.version >= ADDS || shard.context.settings.values.boolean("transaction.partition.verification.enable")
-    };
+    let verifies =
+        || request.version >= ADDS || shard.context.settings.get(setting!("transaction.partition.verification.enable"));
     if id.is_some() && verifies() { Claim::Unverified(request.slot.connection) } else { Claim::None }
 }
 

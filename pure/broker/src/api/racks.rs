@@ -17,7 +17,7 @@ pub(super) fn may_redirect(shard: &Shard, version: i16, partition: TopicPartitio
 /// It looks up a setting and the image, so call it only for a request that has a rack.
 pub(super) fn fetches_from_followers(shard: &Shard, version: i16) -> bool {
     let settings = &shard.context.settings.values;
-    (version > STICKY_VERSION || settings.text("replica.selector.class").is_some())
+    (version > STICKY_VERSION || settings.get(setting!("replica.selector.class")).is_some())
         && shard.context.image.fetches_from_followers(settings)
 }
 

@@ -25,7 +25,7 @@ pub(super) fn refuse_size(shard: &Shard, request: &Request) -> Option<Step> {
         _ => return None,
     };
     // A group's metadata is stored as one record, so a cluster with very large groups has raised this setting.
-    let limit = limit.max(usize::try_from(shard.context.settings.values.i64("message.max.bytes")).unwrap_or(0));
+    let limit = limit.max(usize::try_from(shard.context.settings.get(setting!("message.max.bytes"))).unwrap_or(0));
     (request.bytes > limit).then(|| Step::Close(format!("a {:?} request is larger than {limit} bytes", request.key)))
 }
 

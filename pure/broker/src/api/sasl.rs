@@ -207,7 +207,7 @@ fn check_unchanged(session: &SaslSession, principal: &Text) -> Result<(), Authen
 
 /// Responds after a delay and then closes the connection, to slow down password guessing.
 fn refuse(shard: &Shard, step: Step, why: String) -> Step {
-    let delay_ms = shard.context.settings.unsigned("connection.failed.authentication.delay.ms");
+    let delay_ms = shard.context.settings.unsigned(setting!("connection.failed.authentication.delay.ms"));
     let Step::Reply(frame) = step else { return after(shard, delay_ms, |_| Step::Close(why)) };
     after(shard, delay_ms, |_| Step::Last(frame, why))
 }

@@ -10,7 +10,7 @@ pub(super) fn check_missing_url(context: &mut Context) {
     let image = &context.image;
     let advice = if image.owns_tiered_topics() || context.awaits_confirmation() {
         "some records are only there".to_owned()
-    } else if context.settings.values.boolean(BACKUP_ENABLE) {
+    } else if context.settings.get(setting!(BACKUP_ENABLE)) {
         format!("to stop using the bucket, set {BACKUP_ENABLE}=false")
     } else {
         return;

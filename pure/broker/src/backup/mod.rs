@@ -242,7 +242,7 @@ impl Backups {
             (None, _) if context.image.owns_tiered_topics() => {
                 note("remote_storage_off", format!("the cluster has tiered topics, but this node has no {url}"))
             }
-            (None, _) if context.image.has_used_bucket() && context.settings.values.boolean(BACKUP_ENABLE) => note(
+            (None, _) if context.image.has_used_bucket() && context.settings.get(setting!(BACKUP_ENABLE)) => note(
                 "remote_storage_off",
                 format!(
                     "the cluster has a bucket, but this node has no {url} and uploads nothing. If that is intended, set \
@@ -259,7 +259,7 @@ impl Backups {
                 "remote_read_only",
                 "nothing is uploaded, because this cluster was restored with --read-only".to_owned(),
             ),
-            (Some(_), _) if context.settings.values.boolean(READ_ONLY) => note(
+            (Some(_), _) if context.settings.get(setting!(READ_ONLY)) => note(
                 "remote_read_only",
                 format!(
                     "nothing is uploaded, because {READ_ONLY}=true. It is set when a cluster starts at new addresses, or when the \

@@ -114,7 +114,7 @@ fn unsound(image: &Image) -> impl Iterator<Item = NodeId> {
 
 /// How long sizes and free space take to show a change.
 pub(crate) fn settle_ms(context: &Context, policy: &Policy) -> u64 {
-    policy.interval_ms.saturating_add(context.settings.unsigned("log.segment.delete.delay.ms"))
+    policy.interval_ms.saturating_add(context.settings.unsigned(setting!("log.segment.delete.delay.ms")))
 }
 
 /// How long rates take too, once a broker has started.

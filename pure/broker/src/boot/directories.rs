@@ -152,7 +152,10 @@ fn refuse_damaged_metadata(start: &Start, node: NodeId, trust: Trust) -> Result<
 
 /// The entry in `log.dirs` of the disk at this position.
 fn configured_path(start: &Start, at: usize) -> Option<Text> {
-    let paths = ["log.dirs", "log.dir"].map(|name| start.settings.list(name)).into_iter().find(|it| !it.is_empty())?;
+    let paths = [setting!("log.dirs"), setting!("log.dir")]
+        .map(|it| start.settings.get(it))
+        .into_iter()
+        .find(|it| !it.is_empty())?;
     paths.get(at.checked_sub(usize::from(start.metadata_apart))?).cloned()
 }
 

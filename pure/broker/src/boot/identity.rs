@@ -24,7 +24,7 @@ pub(super) fn identity(
 ) -> Result<Identity, BootError> {
     let (node_id, overview) = (start.settings.node_id(), &scan.overview);
     let in_zookeeper = start.in_zookeeper.is_some() && !overview.has_metadata_log;
-    let configured = start.settings.text("vltava.cluster.id").filter(|id| !id.is_empty());
+    let configured = start.settings.get(setting!("vltava.cluster.id")).filter(|id| !id.is_empty());
     let names = |id: &Text, found: &Text| id == found || rehearsal::source(found) == Some(id.as_str());
     let check = |holder: &str, found: &Text| match configured.filter(|id| !names(id, found)) {
         Some(id) => Err(BootError(format!(
@@ -78,10 +78,10 @@ fn joining(start: &Start, is_backed_up: bool) -> (bool, Joining) {
     let must_catch_up =
         is_backed_up || !start.join.is_empty() || start.join_cluster_id != derived_cluster_id(&start.voters);
     // After a restore, the setting still says which nodes vote, although `start.voters` omits its outdated addresses.
-    let entries = start.settings.list("controller.quorum.voters").iter();
+    let entries = start.settings.get(setting!("controller.quorum.voters")).iter();
     let configured = entries.filter_map(|entry| entry.split_once('@')?.0.trim().parse().ok().map(NodeId));
     let is_listed = start.voters.iter().map(|(id, ..)| *id).chain(configured).any(|id| id == start.settings.node_id());
-    let may_vote = !start.is_controller_alone || start.settings.boolean("controller.quorum.auto.join.enable");
+    let may_vote = !start.is_controller_alone || start.settings.get(setting!("controller.quorum.auto.join.enable"));
     let is_newcomer = is_listed || may_vote && !start.join.is_empty();
     (must_catch_up, if is_newcomer { Joining::Newcomer } else { Joining::Settled })
 }

@@ -10,7 +10,7 @@ use types::Text;
 /// The listener name under which Kafka looks up the voters' endpoints, if it is configured.
 #[must_use]
 pub fn controller_listener(settings: &Settings) -> Option<Text> {
-    settings.list("controller.listener.names").first().map(|name| Text::from(name.to_uppercase()))
+    settings.get(setting!("controller.listener.names")).first().map(|name| Text::from(name.to_uppercase()))
 }
 
 /// The address that is advertised to other nodes.
@@ -35,7 +35,7 @@ pub(super) fn controller_endpoint(start: &Start, inter_broker: &Text) -> Option<
 /// The entry of `advertised.listeners` for this listener, if it is the controller listener.
 fn advertised_controller(settings: &Settings, listener: &Text) -> Option<quorum::Endpoint> {
     controller_listener(settings).filter(|name| name == listener)?;
-    let mut entries = settings.list("advertised.listeners").iter().filter_map(|entry| entry.split_once("://"));
+    let mut entries = settings.get(setting!("advertised.listeners")).iter().filter_map(|entry| entry.split_once("://"));
     let (host, port) = entries.find(|(name, _)| name.eq_ignore_ascii_case(listener))?.1.rsplit_once(':')?;
     let port = port.parse().ok().filter(|port| *port != 0)?;
     Some(quorum::Endpoint { host: Text::from(host.trim_matches(['[', ']'])), port })
@@ -47,9 +47,9 @@ pub(super) fn advertised(
     settings: &Settings,
     listeners: &[Listener],
 ) -> Result<BTreeMap<Text, (Text, u16)>, BootError> {
-    let controllers = settings.list("controller.listener.names");
+    let controllers = settings.get(setting!("controller.listener.names"));
     let mut advertised = BTreeMap::new();
-    for entry in settings.list("advertised.listeners") {
+    for entry in settings.get(setting!("advertised.listeners")) {
         let bad = || BootError(format!("advertised.listeners: expected NAME://host:port, found {entry}"));
         let (name, address) = entry.split_once("://").unwrap_or(("", entry));
         if controllers.iter().any(|controller| controller.eq_ignore_ascii_case(name)) {
@@ -71,9 +71,9 @@ pub(super) fn advertised(
 /// The name of the inter-broker listener.
 pub(super) fn inter_broker(settings: &Settings, listeners: &[Listener], notes: &mut Vec<(Level, String)>) -> Text {
     let names: Vec<Text> = listeners.iter().map(|listener| listener.name.clone()).collect();
-    let is_broker = settings.list("process.roles").iter().any(|role| *role == "broker");
+    let is_broker = settings.get(setting!("process.roles")).iter().any(|role| *role == "broker");
     let is_missing = |name: &&Text| is_broker && !names.iter().any(|known| known.eq_ignore_ascii_case(name));
-    if let Some(name) = settings.text("inter.broker.listener.name").filter(is_missing) {
+    if let Some(name) = settings.get(setting!("inter.broker.listener.name")).filter(is_missing) {
         let text = format!("ignoring inter.broker.listener.name={name}: `listeners` has no listener with that name");
         notes.push((Level::Warn, text));
     }
@@ -84,7 +84,7 @@ pub(super) fn inter_broker(settings: &Settings, listeners: &[Listener], notes: &
 /// `security.inter.broker.protocol`, or else the first.
 #[must_use]
 pub fn between_brokers(settings: &Settings, names: &[Text]) -> Option<usize> {
-    let wanted = ["inter.broker.listener.name", "security.inter.broker.protocol"].map(|name| settings.text(name));
+    let wanted = [setting!("inter.broker.listener.name"), setting!("security.inter.broker.protocol")];
     let place = |wanted: &Text| names.iter().position(|name| name.eq_ignore_ascii_case(wanted));
-    wanted.into_iter().flatten().find_map(place).or((!names.is_empty()).then_some(0))
+    wanted.into_iter().filter_map(|it| settings.get(it)).find_map(place).or((!names.is_empty()).then_some(0))
 }

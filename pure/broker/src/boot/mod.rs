@@ -100,7 +100,7 @@ pub(crate) fn describe_plan(start: &Start) -> Result<Vec<String>, BootError> {
 /// The size of the memory budget, unless it is chosen automatically.
 #[must_use]
 pub fn configured_budget_bytes(settings: &Settings) -> Option<usize> {
-    usize::try_from(settings.i64(memory::SETTING)).ok().filter(|bytes| *bytes > 0)
+    usize::try_from(settings.get(setting!(memory::SETTING))).ok().filter(|bytes| *bytes > 0)
 }
 
 /// The budget of a broker whose caller does not know the machine's memory.
@@ -115,7 +115,7 @@ pub(crate) fn boot(
 ) -> Result<Booted, BootError> {
     let mut rng = Rng::new(start.seed);
     let (settings, now) = (start.settings.clone(), start.now);
-    if settings.is_set(METADATA_HOME) {
+    if settings.has(setting!(METADATA_HOME)) {
         return Err(BootError(format!(
             "{METADATA_HOME} cannot be set in a node's configuration: remove it, and run `vltava \
              cluster move-metadata` against the running cluster"
@@ -148,7 +148,7 @@ pub(crate) fn boot(
         advertised: if start.is_controller_alone { BTreeMap::new() } else { advertised(&settings, &start.listeners)? },
         controller_endpoint: controller_endpoint(&start, &inter_broker),
         inter_broker,
-        rack: settings.text("broker.rack").filter(|rack| !rack.is_empty()).cloned(),
+        rack: settings.get(setting!("broker.rack")).filter(|rack| !rack.is_empty()).cloned(),
         peer_name: Text::from(format!("vltava-node-{}", owner.node_id)),
         listeners: start.listeners.clone(),
         has_zookeeper: start.in_zookeeper.is_some(),
@@ -232,7 +232,7 @@ pub(crate) fn boot(
 }
 
 fn quorum_config(start: &Start, node: &Node) -> quorum::Config {
-    let ms = |name: &str| u64::try_from(start.settings.i64(name)).unwrap_or(1).max(1);
+    let ms = |setting| start.settings.unsigned(setting).max(1);
     let mut config = quorum::Config::new(
         node.id,
         node.directory_id,
@@ -255,13 +255,13 @@ fn quorum_config(start: &Start, node: &Node) -> quorum::Config {
     }
     config.bootstrap =
         start.join.iter().map(|(host, port)| quorum::Endpoint { host: host.clone(), port: *port }).collect();
-    config.election_timeout_ms = ms("controller.quorum.election.timeout.ms");
-    config.fetch_timeout_ms = ms("controller.quorum.fetch.timeout.ms");
-    config.election_backoff_max_ms = ms("controller.quorum.election.backoff.max.ms");
-    config.request_timeout_ms = ms("controller.quorum.request.timeout.ms");
-    config.retry_backoff_ms = ms("controller.quorum.retry.backoff.ms");
-    config.fetch_bytes_max = u32::try_from(ms("controller.quorum.fetch.max.bytes")).unwrap_or(u32::MAX);
-    config.segment_bytes = u32::try_from(ms("metadata.log.segment.bytes")).unwrap_or(u32::MAX);
+    config.election_timeout_ms = ms(setting!("controller.quorum.election.timeout.ms"));
+    config.fetch_timeout_ms = ms(setting!("controller.quorum.fetch.timeout.ms"));
+    config.election_backoff_max_ms = ms(setting!("controller.quorum.election.backoff.max.ms"));
+    config.request_timeout_ms = ms(setting!("controller.quorum.request.timeout.ms"));
+    config.retry_backoff_ms = ms(setting!("controller.quorum.retry.backoff.ms"));
+    config.fetch_bytes_max = u32::try_from(ms(setting!("controller.quorum.fetch.max.bytes"))).unwrap_or(u32::MAX);
+    config.segment_bytes = u32::try_from(ms(setting!("metadata.log.segment.bytes"))).unwrap_or(u32::MAX);
     config
 }
 

@@ -13,7 +13,7 @@ pub(super) fn accepted(
     settings: &Settings,
 ) -> Result<Vec<(Digest, String, Credential)>, BootError> {
     let own = security.node_credentials();
-    let Some(alternate) = settings.text(ALTERNATE).filter(|text| !text.is_empty()) else { return Ok(own) };
+    let Some(alternate) = settings.get(setting!(ALTERNATE)).filter(|text| !text.is_empty()) else { return Ok(own) };
     let invalid = |why: &str| BootError(format!("{ALTERNATE}: {why}"));
     let parts = alternate.split_once(':').filter(|(user, password)| !user.is_empty() && !password.is_empty());
     let (user, password) = parts.ok_or_else(|| invalid("expected USER:PASSWORD"))?;

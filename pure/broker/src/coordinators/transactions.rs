@@ -105,7 +105,10 @@ impl Transactions {
         if matches!(command, Command::AddPartitions(_) | Command::Verify(_))
             && leader_of::<Coordinator>(context, partition).is_some_and(|leader| leader != context.node.id)
         {
-            let until = context.now.at.plus_ms(context.settings.unsigned("add.partitions.to.txn.retry.backoff.max.ms"));
+            let until = context
+                .now
+                .at
+                .plus_ms(context.settings.unsigned(setting!("add.partitions.to.txn.retry.backoff.max.ms")));
             return self.send_to_coordinator(context, PendingRpc { partition, command, to, until });
         }
         if let Command::AddPartitions(add) = &command
@@ -257,7 +260,7 @@ impl Transactions {
         let failed = results.iter().map(|(_, code)| *code).find(|code| !code.is_ok()).unwrap_or(ErrorCode::NONE);
         let adds = matches!(pending.command, Command::AddPartitions(_));
         if adds && failed == ErrorCode::CONCURRENT_TRANSACTIONS && context.now.at < pending.until {
-            let backoff_ms = context.settings.unsigned("add.partitions.to.txn.retry.backoff.ms").max(1);
+            let backoff_ms = context.settings.unsigned(setting!("add.partitions.to.txn.retry.backoff.ms")).max(1);
             context.set_timer(context.now.at.plus_ms(backoff_ms), Deadline::TransactionsAgain);
             return self.retries.push(pending);
         }

@@ -93,8 +93,8 @@ pub(crate) struct AuditFilter {
 impl AuditFilter {
     /// `None` if no audit log is configured.
     pub fn of(settings: &Settings) -> Option<AuditFilter> {
-        settings.text(LOG).filter(|log| !log.is_empty() && **log != *"none")?;
-        let has = |name: &str| settings.list(EVENTS).iter().any(|event| **event == *name);
+        settings.get(setting!(LOG)).filter(|log| !log.is_empty() && **log != *"none")?;
+        let has = |name: &str| settings.get(setting!(EVENTS)).iter().any(|event| **event == *name);
         Some(AuditFilter {
             changes: has("changes"),
             logins: has("logins"),

@@ -139,44 +139,49 @@ pub(crate) struct FetchSettings {
     pub replica_wait_max_ms: u64,
 }
 
+impl std::ops::Deref for EffectiveSettings {
+    type Target = Settings;
+
+    fn deref(&self) -> &Settings {
+        &self.values
+    }
+}
+
 impl EffectiveSettings {
     pub fn new(values: Settings) -> EffectiveSettings {
-        let unsigned = |name| u64::try_from(values.i64(name)).unwrap_or(0);
         let fetch = FetchSettings {
-            max_bytes: unsigned("fetch.max.bytes"),
-            replica_min_bytes: unsigned("replica.fetch.min.bytes"),
-            replica_max_bytes: unsigned("replica.fetch.max.bytes"),
-            replica_response_max_bytes: unsigned("replica.fetch.response.max.bytes"),
-            replica_wait_max_ms: unsigned("replica.fetch.wait.max.ms"),
+            max_bytes: values.unsigned(setting!("fetch.max.bytes")),
+            replica_min_bytes: values.unsigned(setting!("replica.fetch.min.bytes")),
+            replica_max_bytes: values.unsigned(setting!("replica.fetch.max.bytes")),
+            replica_response_max_bytes: values.unsigned(setting!("replica.fetch.response.max.bytes")),
+            replica_wait_max_ms: values.unsigned(setting!("replica.fetch.wait.max.ms")),
         };
         EffectiveSettings { values, fetch }
     }
 
-    pub fn unsigned(&self, name: &str) -> u64 {
-        u64::try_from(self.values.i64(name)).unwrap_or(0)
-    }
-
     pub fn describe_partitions_max(&self) -> usize {
-        usize::try_from(self.unsigned("max.request.partition.size.limit")).unwrap_or(usize::MAX)
+        usize::try_from(self.unsigned(setting!("max.request.partition.size.limit"))).unwrap_or(usize::MAX)
     }
 
     /// The interval of the checks that concern a whole shard.
     pub fn maintenance_ms(&self) -> u64 {
-        self.unsigned("log.retention.check.interval.ms").min(self.unsigned("log.cleaner.backoff.ms")).max(1)
+        self.unsigned(setting!("log.retention.check.interval.ms"))
+            .min(self.unsigned(setting!("log.cleaner.backoff.ms")))
+            .max(1)
     }
 
     pub fn group_config(&self) -> coordinator::group::Config {
-        let int = |name: &str| i32::try_from(self.values.i64(name)).unwrap_or(i32::MAX);
+        let int = |setting| i32::try_from(self.get::<i64>(setting)).unwrap_or(i32::MAX);
         coordinator::group::Config {
-            session_timeout_min_ms: int("group.min.session.timeout.ms"),
-            session_timeout_max_ms: int("group.max.session.timeout.ms"),
-            initial_rebalance_delay_ms: self.unsigned("group.initial.rebalance.delay.ms"),
-            max_size: usize::try_from(self.unsigned("group.max.size")).unwrap_or(usize::MAX),
-            offset_metadata_bytes_max: usize::try_from(self.unsigned("offset.metadata.max.bytes"))
+            session_timeout_min_ms: int(setting!("group.min.session.timeout.ms")),
+            session_timeout_max_ms: int(setting!("group.max.session.timeout.ms")),
+            initial_rebalance_delay_ms: self.unsigned(setting!("group.initial.rebalance.delay.ms")),
+            max_size: usize::try_from(self.unsigned(setting!("group.max.size"))).unwrap_or(usize::MAX),
+            offset_metadata_bytes_max: usize::try_from(self.unsigned(setting!("offset.metadata.max.bytes")))
                 .unwrap_or(usize::MAX),
-            offsets_retention_ms: self.values.i64("offsets.retention.minutes").saturating_mul(60_000),
-            offsets_retention_check_interval_ms: self.unsigned("offsets.retention.check.interval.ms").max(1),
-            fast_rebalance: self.values.boolean("vltava.group.fast.rebalance.enable"),
+            offsets_retention_ms: self.get(setting!("offsets.retention.minutes")).saturating_mul(60_000),
+            offsets_retention_check_interval_ms: self.unsigned(setting!("offsets.retention.check.interval.ms")).max(1),
+            fast_rebalance: self.get(setting!("vltava.group.fast.rebalance.enable")),
             ..coordinator::group::Config::default()
         }
     }
@@ -184,21 +189,25 @@ impl EffectiveSettings {
     /// Leaves the fields that depend on feature levels at their defaults.
     pub fn transaction_config(&self) -> coordinator::transaction::Config {
         coordinator::transaction::Config {
-            timeout_max_ms: i32::try_from(self.values.i64("transaction.max.timeout.ms")).unwrap_or(i32::MAX),
-            abort_interval_ms: self.unsigned("transaction.abort.timed.out.transaction.cleanup.interval.ms").max(1),
-            expiration_ms: self.values.i64("transactional.id.expiration.ms"),
-            expiration_interval_ms: self.unsigned("transaction.remove.expired.transaction.cleanup.interval.ms").max(1),
+            timeout_max_ms: i32::try_from(self.get(setting!("transaction.max.timeout.ms"))).unwrap_or(i32::MAX),
+            abort_interval_ms: self
+                .unsigned(setting!("transaction.abort.timed.out.transaction.cleanup.interval.ms"))
+                .max(1),
+            expiration_ms: self.get(setting!("transactional.id.expiration.ms")),
+            expiration_interval_ms: self
+                .unsigned(setting!("transaction.remove.expired.transaction.cleanup.interval.ms"))
+                .max(1),
             ..coordinator::transaction::Config::default()
         }
     }
 
     /// The interval of the checkpoints of recovery points and log start offsets, which are written together.
     pub fn checkpoint_ms(&self) -> u64 {
-        let starts = self.unsigned("log.flush.start.offset.checkpoint.interval.ms");
-        self.unsigned("log.flush.offset.checkpoint.interval.ms").min(starts).max(1)
+        let starts = self.unsigned(setting!("log.flush.start.offset.checkpoint.interval.ms"));
+        self.unsigned(setting!("log.flush.offset.checkpoint.interval.ms")).min(starts).max(1)
     }
 
     pub fn telemetry_max_bytes(&self) -> i32 {
-        i32::try_from(self.values.i64("telemetry.max.bytes")).unwrap_or(i32::MAX)
+        i32::try_from(self.get(setting!("telemetry.max.bytes"))).unwrap_or(i32::MAX)
     }
 }

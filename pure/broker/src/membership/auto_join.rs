@@ -41,15 +41,15 @@ pub(crate) struct AutoJoin {
 }
 
 pub(super) fn is_broker_only(context: &Context) -> bool {
-    matches!(context.given.list("process.roles"), [role] if *role == "broker")
+    matches!(context.given.get(setting!("process.roles")), [role] if *role == "broker")
 }
 
 fn may_join(context: &Context) -> bool {
-    !is_broker_only(context) && (!context.given.is_set(AUTO_JOIN) || context.given.boolean(AUTO_JOIN))
+    !is_broker_only(context) && (!context.given.has(setting!(AUTO_JOIN)) || context.given.get(setting!(AUTO_JOIN)))
 }
 
 fn may_change_voters(context: &Context, quorum: &Quorum) -> bool {
-    context.given.is_set(AUTO_JOIN)
+    context.given.has(setting!(AUTO_JOIN))
         || context.image.kafka_nodes(quorum.voters().iter().map(|voter| voter.id)).is_empty()
 }
 
@@ -141,7 +141,7 @@ impl Membership {
         let unchanged = self.auto_join.former_fetch.filter(|(fetch, _)| *fetch == former.last_fetch_timestamp);
         let (_, since) =
             *self.auto_join.former_fetch.insert(unchanged.unwrap_or((former.last_fetch_timestamp, context.now.at)));
-        context.now.at.ms_since(since) >= context.settings.unsigned("controller.quorum.fetch.timeout.ms")
+        context.now.at.ms_since(since) >= context.settings.unsigned(setting!("controller.quorum.fetch.timeout.ms"))
     }
 
     fn remove_former(&mut self, context: &mut Context, to: Address, directory: Uuid) {

@@ -219,7 +219,7 @@ impl Membership {
 
     fn on_heartbeat_response(&mut self, context: &mut Context, reply: HeartbeatReply) {
         self.staleness.note_controller_response();
-        let interval_ms = context.settings.unsigned("broker.heartbeat.interval.ms").max(1);
+        let interval_ms = context.settings.unsigned(setting!("broker.heartbeat.interval.ms")).max(1);
         let Some(lifecycle) = &mut self.lifecycle else {
             return;
         };
@@ -278,7 +278,7 @@ impl Membership {
             return;
         }
         let others = context.image.alive_brokers().any(|broker| broker.id != context.node.id)
-            && context.settings.values.boolean("controlled.shutdown.enable");
+            && context.settings.get(setting!("controlled.shutdown.enable"));
         let now = context.now.at;
         match &mut self.lifecycle {
             Some(lifecycle) if others && lifecycle.epoch.is_some() && !lifecycle.fenced => {

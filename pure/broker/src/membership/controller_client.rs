@@ -65,7 +65,9 @@ impl Membership {
             ) if broker != context.node.id && is_kafka(broker) => {
                 return Some(refusal(ErrorCode::NOT_CONTROLLER));
             }
-            ControllerOp::Register { broker, last_stop } if context.given.is_set("controller.listener.names") => {
+            ControllerOp::Register { broker, last_stop }
+                if context.given.has(setting!("controller.listener.names")) =>
+            {
                 self.identify_and_register(context, broker, last_stop, to);
             }
             ControllerOp::Register { broker, last_stop } => self.send_registration(context, &broker, last_stop, to),

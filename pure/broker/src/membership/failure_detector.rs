@@ -45,7 +45,8 @@ impl Membership {
     /// chosen still applies to `silent_ms`.
     pub(crate) fn suspect_quorum_leader(&mut self, context: &mut Context, silent_ms: u64) {
         const TIMEOUT: &str = "controller.quorum.fetch.timeout.ms";
-        let is_overdue = !context.settings.values.is_set(TIMEOUT) || silent_ms >= context.settings.unsigned(TIMEOUT);
+        let is_overdue =
+            !context.settings.has(setting!(TIMEOUT)) || silent_ms >= context.settings.unsigned(setting!(TIMEOUT));
         if is_overdue && let Some((node, quorum)) = self.controller().zip(self.quorum()) {
             types::mark!("controller-takes-no-reports");
             quorum.handle(context.now, quorum::Input::LinkClosed { node });
@@ -71,11 +72,11 @@ impl Membership {
     /// Perhaps this node is cut off, and the others are not. So it deposes a silent controller only if another broker responds.
     fn confirm_silence(&mut self, context: &mut Context, holder: NodeId, silent_ms: u64) {
         let (image, settings, me) = (&context.image, &context.settings.values, context.node.id);
-        let is_chosen = settings.is_set("zookeeper.session.timeout.ms") && !settings.is_set(condition::TIMEOUT);
+        let is_chosen = settings.is_set("zookeeper.session.timeout.ms") && !settings.has(setting!(condition::TIMEOUT));
         types::mark!("heartbeats-show-longer-silence", self.staleness.unanswered_ms(context.now.at) > silent_ms);
         let (policy, silent_ms) = (Policy::of(settings), silent_ms.max(self.staleness.unanswered_ms(context.now.at)));
         // A controller that reaches only ZooKeeper must go well before it fences all others, also without demotions.
-        let latest_ms = context.settings.unsigned("broker.session.timeout.ms") / 3;
+        let latest_ms = context.settings.unsigned(setting!("broker.session.timeout.ms")) / 3;
         let tolerated_ms = if policy.is_enabled { policy.timeout_ms.min(latest_ms) } else { latest_ms };
         let is_overdue = image.require(upgrade::CONDITIONS).is_ok() && silent_ms >= tolerated_ms;
         let may_depose = is_overdue && !is_chosen && !image.lags(me) && self.image_known;

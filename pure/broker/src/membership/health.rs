@@ -7,10 +7,10 @@ use metadata::names::{CONSUMER_OFFSETS, SHARE_GROUP_STATE, TRANSACTION_STATE};
 use types::{PartitionIndex, TopicPartition};
 
 /// Each internal topic, its users, and the setting for its replication factor.
-const INTERNAL_TOPICS: [(&str, &str, &str); 3] = [
-    (CONSUMER_OFFSETS, "consumer groups", "offsets.topic.replication.factor"),
-    (TRANSACTION_STATE, "transactions", "transaction.state.log.replication.factor"),
-    (SHARE_GROUP_STATE, "share groups", "share.coordinator.state.topic.replication.factor"),
+const INTERNAL_TOPICS: [(&str, &str, metadata::config::Setting<i64>); 3] = [
+    (CONSUMER_OFFSETS, "consumer groups", setting!("offsets.topic.replication.factor")),
+    (TRANSACTION_STATE, "transactions", setting!("transaction.state.log.replication.factor")),
+    (SHARE_GROUP_STATE, "share groups", setting!("share.coordinator.state.topic.replication.factor")),
 ];
 
 /// A handover or an election is no health issue for this long.
@@ -61,7 +61,8 @@ impl Membership {
         if self.active_controller.is_none() && !may_be_election || unreached.is_some() {
             let in_zookeeper =
                 self.controller_host.as_ref().is_some_and(|controller_host| controller_host.store.is_zookeeper());
-            let has_acls = context.settings.values.text("authorizer.class.name").is_some_and(|class| !class.is_empty());
+            let has_acls =
+                context.settings.get(setting!("authorizer.class.name")).is_some_and(|class| !class.is_empty());
             let hint = if has_acls { ", and the nodes' principal must be in super.users" } else { "" };
             let remedy = match in_zookeeper {
                 true => "check that ZooKeeper is reachable at zookeeper.connect".to_owned(),
@@ -143,7 +144,7 @@ impl Membership {
 fn blocked_internal_topics(context: &Context) -> Option<HealthIssue> {
     let brokers = context.image.brokers().count() as u64;
     let blocked = INTERNAL_TOPICS.iter().filter_map(|(topic, users, setting)| {
-        let factor = context.settings.unsigned(setting);
+        let factor = context.settings.unsigned(*setting);
         (factor > brokers && context.image.topic_by_name(topic).is_none())
             .then(|| format!("{users} are unavailable until {topic} can be created with {setting}={factor}"))
     });

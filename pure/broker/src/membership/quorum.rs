@@ -278,8 +278,9 @@ impl Membership {
         request: &C,
     ) {
         // The link must outlast the quorum's own timeouts, which an operator may have raised.
-        let configured = ["controller.quorum.request.timeout.ms", "controller.quorum.fetch.timeout.ms"];
-        let timeout_ms = configured.iter().map(|name| 2 * context.settings.unsigned(name)).fold(TIMEOUT_MS, u64::max);
+        let configured =
+            [setting!("controller.quorum.request.timeout.ms"), setting!("controller.quorum.fetch.timeout.ms")];
+        let timeout_ms = configured.iter().map(|it| 2 * context.settings.unsigned(*it)).fold(TIMEOUT_MS, u64::max);
         let encoded = Rpc { to, channel, version: C::VERSION, request, timeout_ms }.encode(&context.node.peer_name);
         let is_pre_vote = request.is_pre_vote();
         let to = to.clone();

@@ -41,7 +41,9 @@ impl Membership {
             has_moved(image, own) && image.broker(own.id).is_some_and(|other| other.directories == own.directories);
         // A broker that really moved is a duplicate until its previous session expires.
         let since = *self.duplicate_since.get_or_insert(context.now.at);
-        if is_copy && context.now.at.ms_since(since) > 2 * context.settings.unsigned("broker.session.timeout.ms") {
+        if is_copy
+            && context.now.at.ms_since(since) > 2 * context.settings.unsigned(setting!("broker.session.timeout.ms"))
+        {
             let reason = format!(
                 "this data directory is a copy of node {}, which is still running. To run the copy in a separate cluster, restore \
                  it again and list the new address of every voter in --voters (controller.quorum.voters)",

@@ -106,5 +106,5 @@ impl Membership {
 }
 
 fn interval_ms(context: &Context) -> u64 {
-    context.settings.unsigned("broker.session.timeout.ms").div_ceil(INTERVALS_MAX).max(1)
+    context.settings.unsigned(setting!("broker.session.timeout.ms")).div_ceil(INTERVALS_MAX).max(1)
 }

@@ -86,7 +86,7 @@ impl Membership {
             );
             self.staleness.pinged_at = self.staleness.pinged_at.and(Some(context.now.at));
         }
-        let silence_ms_max = (context.settings.unsigned("broker.session.timeout.ms") / 2).max(BEHIND_MS_MAX);
+        let silence_ms_max = (context.settings.unsigned(setting!("broker.session.timeout.ms")) / 2).max(BEHIND_MS_MAX);
         let is_blocked = self.staleness.pinged_at.is_some_and(|at| context.now.at.ms_since(at) > silence_ms_max);
         let verdict = self.staleness.verdict.or(is_blocked.then_some(Staleness::Blocked));
         context.staleness = verdict.filter(|_| has_others && !context.stopping);

@@ -38,7 +38,7 @@ impl DiskSpace {
             return;
         }
         self.next_check = context.now.at.plus_ms(CHECK_INTERVAL_MS);
-        let min_free = context.settings.unsigned(SETTING);
+        let min_free = context.settings.unsigned(setting!(SETTING));
         let low_space = if min_free > 0 { low_space_directories(directories, min_free) } else { BTreeMap::new() };
         let before = std::mem::replace(&mut self.low_space, low_space);
         for (id, path) in &self.low_space {
@@ -76,7 +76,7 @@ impl DiskSpace {
         if *until <= context.now.at {
             *until = context.now.at.plus_ms(HEADROOM_INTERVAL_MS);
             *is_lacking = directories.disk(directory).space().is_ok_and(|space| {
-                let spare = space.usable_bytes.saturating_sub(context.settings.unsigned(SETTING));
+                let spare = space.usable_bytes.saturating_sub(context.settings.unsigned(setting!(SETTING)));
                 spare < (space.total_bytes / 20).min(HEADROOM_BYTES_MAX)
             });
         }

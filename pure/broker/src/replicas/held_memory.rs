@@ -34,7 +34,8 @@ impl Held {
 impl HeldMemory {
     /// The other half of the request memory stays available for other requests.
     pub fn bytes_max(context: &Context) -> u64 {
-        let memory = u64::try_from(context.settings.values.i64("queued.max.request.bytes")).ok().filter(|all| *all > 0);
+        let memory =
+            u64::try_from(context.settings.get(setting!("queued.max.request.bytes"))).ok().filter(|all| *all > 0);
         let pool = context.node.memory.max(types::memory::Pool::Requests) as u64;
         memory.unwrap_or(pool).min(pool) / 2 / u64::from(context.node.data_shard_count())
     }

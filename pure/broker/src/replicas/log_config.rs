@@ -75,11 +75,11 @@ fn log_config(topic: &TopicConfig, context: &Context) -> log::Config {
         timestamp_type: if topic.log_append_time { TimestampType::LogAppendTime } else { TimestampType::CreateTime },
         timestamp_before_max_ms: never(topic.message_timestamp_before_max_ms),
         timestamp_after_max_ms: never(topic.message_timestamp_after_max_ms),
-        producer_id_expiration_ms: live.unsigned("producer.id.expiration.ms"),
-        producer_id_expiration_check_interval_ms: live.unsigned("producer.id.expiration.check.interval.ms"),
+        producer_id_expiration_ms: live.unsigned(setting!("producer.id.expiration.ms")),
+        producer_id_expiration_check_interval_ms: live.unsigned(setting!("producer.id.expiration.check.interval.ms")),
         clock_uncertainty_ms: context.time.uncertainty_ms(),
-        cleaner_enable: live.values.boolean("log.cleaner.enable"),
-        cleaner_dedupe_buffer_bytes: live.unsigned("log.cleaner.dedupe.buffer.size"),
+        cleaner_enable: live.get(setting!("log.cleaner.enable")),
+        cleaner_dedupe_buffer_bytes: live.unsigned(setting!("log.cleaner.dedupe.buffer.size")),
         remote: RemoteConfig::default(),
     }
 }

@@ -71,7 +71,7 @@ impl Replicas {
         remove_replica_dir(context, &self.directories, (directory, &name), partition);
         self.strays.found.insert((directory, name), None);
         // Requested scrubs are not throttled, so this limits what they read on average.
-        let rate = context.settings.unsigned(metadata::balancer::RATE);
+        let rate = context.settings.unsigned(setting!(metadata::balancer::RATE));
         self.end_stray_check(context, bytes.saturating_mul(1000) / rate.max(1));
         None
     }

@@ -96,7 +96,12 @@ impl ProducerMemory {
         let Some(header) = headers.find(|header| header.has_producer() && is_unknown(header.producer_id)) else {
             return Ok(Room::Pool);
         };
-        self.reserve.renew(budget, POOL, context.now.at, context.settings.unsigned("producer.id.expiration.ms"));
+        self.reserve.renew(
+            budget,
+            POOL,
+            context.now.at,
+            context.settings.unsigned(setting!("producer.id.expiration.ms")),
+        );
         if self.reserve.admits(application, fair_share::reserve(budget, POOL) / shards) {
             return Ok(Room::Reserve(application));
         }
@@ -135,6 +140,6 @@ impl ProducerMemory {
 }
 
 fn is_registry_topic(context: &Context, topic: TopicId) -> bool {
-    let name = context.settings.values.text("vltava.schema.registry.topic");
+    let name = context.settings.get(setting!("vltava.schema.registry.topic"));
     context.image.topic(topic).zip(name).is_some_and(|(topic, name)| topic.name.as_str() == name.as_str())
 }

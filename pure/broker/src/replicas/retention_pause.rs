@@ -8,6 +8,6 @@ use types::Instant;
 pub(super) fn apply(context: &Context, replica: &mut Replica) {
     replica.pause_retention_until(match context.settings.values.pauses_retention() {
         true => Instant(u64::MAX),
-        false => context.opened_at.plus_ms(context.settings.unsigned("log.initial.task.delay.ms")),
+        false => context.opened_at.plus_ms(context.settings.unsigned(setting!("log.initial.task.delay.ms"))),
     });
 }

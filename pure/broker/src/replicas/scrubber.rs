@@ -137,10 +137,12 @@ impl Replicas {
         if let Some((partition, (coverage, cursor))) = scrubber.requested.first_key_value() {
             return Some((*partition, Pass::Requested(*coverage), *cursor));
         }
-        let interval_ms = context.settings.unsigned("vltava.log.scrub.interval.ms");
+        let interval_ms = context.settings.unsigned(setting!("vltava.log.scrub.interval.ms"));
         let first_at = context.opened_at.plus_ms(interval_ms.min(FIRST_PASS_MS));
         let due_at = match scrubber.remaining.is_empty() {
-            _ if context.settings.unsigned("vltava.log.scrub.bytes.per.second") == 0 => now.plus_ms(RECHECK_MS),
+            _ if context.settings.unsigned(setting!("vltava.log.scrub.bytes.per.second")) == 0 => {
+                now.plus_ms(RECHECK_MS)
+            }
             true => scrubber.started_at.map_or(first_at, |at| at.plus_ms(interval_ms)),
             false => scrubber.paused_until,
         };
@@ -183,7 +185,7 @@ impl Replicas {
             None => {}
         }
         if pass == Some(Pass::Background) {
-            let rate = context.settings.unsigned("vltava.log.scrub.bytes.per.second");
+            let rate = context.settings.unsigned(setting!("vltava.log.scrub.bytes.per.second"));
             let pause_ms = bytes * 1000 * u64::from(context.node.data_shard_count()) / rate.max(1);
             self.scrubber.paused_until = now.plus_ms(pause_ms.max(PAUSE_MS));
         }

@@ -10,7 +10,7 @@
 use crate::context::Context;
 use metadata::Partition;
 use metadata::balancer::{self, Mode};
-use metadata::config::{ResourceKind, ThrottledReplicas};
+use metadata::config::{ResourceKind, Setting, ThrottledReplicas};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use types::{Instant, PartitionIndex, TopicPartition};
 
@@ -242,19 +242,36 @@ impl Throttles {
         let me = context.node.id;
         let sends = |of: &Partition| (of.leader == Some(me)).then(|| of.replicas.iter().any(|id| !of.isr.contains(id)));
         let takes = |of: &Partition| of.replicas.contains(&me).then(|| of.leader != Some(me) && !of.isr.contains(&me));
-        let leader = throttled(context, "leader.replication.throttled", sends);
-        let follower = throttled(context, "follower.replication.throttled", takes);
+        let leader = throttled(
+            context,
+            setting!("leader.replication.throttled.rate"),
+            setting!(Topic, "leader.replication.throttled.replicas").name,
+            sends,
+        );
+        let follower = throttled(
+            context,
+            setting!("follower.replication.throttled.rate"),
+            setting!(Topic, "follower.replication.throttled.replicas").name,
+            takes,
+        );
         let is_balancing = Mode::of_balancing(&context.settings.values) == Mode::On;
-        let rate = match context.settings.unsigned(MOVES_RATE) {
-            UNLIMITED if is_balancing => context.settings.unsigned(balancer::RATE),
+        let rate = match context.settings.unsigned(setting!(MOVES_RATE)) {
+            UNLIMITED if is_balancing => context.settings.unsigned(setting!(balancer::RATE)),
             rate => rate,
         };
         let shards = u64::from(context.node.data_shard_count());
         self.moves.rate = (rate != UNLIMITED).then(|| rate.div_ceil(shards));
-        (self.moves.window.sample_ms, self.moves.window.count) =
-            samples(context, "alter.log.dirs.replication.quota.window");
+        (self.moves.window.sample_ms, self.moves.window.count) = samples(
+            context,
+            setting!("alter.log.dirs.replication.quota.window.size.seconds"),
+            setting!("alter.log.dirs.replication.quota.window.num"),
+        );
         self.moves.window.rebase(context.now.at, self.moves.rate.unwrap_or(0));
-        let samples = samples(context, "replication.quota.window");
+        let samples = samples(
+            context,
+            setting!("replication.quota.window.size.seconds"),
+            setting!("replication.quota.window.num"),
+        );
         self.balancer.set(context.now.at, &balancer_rates(context), samples);
         for (throttle, found) in [(&mut self.leader, leader), (&mut self.follower, follower)] {
             (throttle.window.sample_ms, throttle.window.count) = samples;
@@ -292,9 +309,9 @@ impl Throttles {
 }
 
 /// The length and number of a rate's samples.
-fn samples(context: &Context, prefix: &str) -> (u64, usize) {
-    let size_ms = context.settings.unsigned(&format!("{prefix}.size.seconds")).saturating_mul(1000);
-    let count = context.settings.unsigned(&format!("{prefix}.num"));
+fn samples(context: &Context, seconds: Setting<i64>, count: Setting<i64>) -> (u64, usize) {
+    let size_ms = context.settings.unsigned(seconds).saturating_mul(1000);
+    let count = context.settings.unsigned(count);
     (size_ms, usize::try_from(count).unwrap_or(usize::MAX))
 }
 
@@ -302,16 +319,17 @@ fn samples(context: &Context, prefix: &str) -> (u64, usize) {
 /// nothing is throttled. `role` returns whether a partition lags, or `None` if it does not count.
 fn throttled(
     context: &Context,
-    prefix: &str,
+    rate: Setting<i64>,
+    replicas: &str,
     role: impl Fn(&Partition) -> Option<bool>,
 ) -> Option<(u64, Vec<Candidate>, u64)> {
-    let (rate, image) = (context.settings.unsigned(&format!("{prefix}.rate")), &context.image);
+    let (rate, image) = (context.settings.unsigned(rate), &context.image);
     if rate == UNLIMITED {
         return None;
     }
     let (mut found, mut lagging) = (Vec::new(), 0);
     for (resource, set) in image.configured().filter(|(resource, _)| resource.kind == ResourceKind::Topic) {
-        let listed = ThrottledReplicas::of(set, &format!("{prefix}.replicas"));
+        let listed = ThrottledReplicas::of(set, replicas);
         let Some(topic) = image.topic_by_name(&resource.name).filter(|_| listed != ThrottledReplicas::None) else {
             continue;
         };
@@ -335,7 +353,7 @@ fn balancer_rates(context: &Context) -> BTreeMap<TopicPartition, u64> {
     moves.retain(|step| {
         step.to == me && context.image.partition(step.partition).is_some_and(|it| !it.isr.contains(&me))
     });
-    let share = context.settings.unsigned(balancer::RATE).div_ceil(moves.len().max(1) as u64);
+    let share = context.settings.unsigned(setting!(balancer::RATE)).div_ceil(moves.len().max(1) as u64);
     let here = moves.iter().filter(|step| context.shard_of(step.partition) == context.me);
     // A replica must copy faster than its partition grows, or it never catches up.
     here.map(|step| (step.partition, share.saturating_add(step.bytes_per_second.saturating_mul(2)))).collect()

@@ -57,7 +57,7 @@ impl Replication {
 
     /// Checks the ISRs of the active leaders, because time alone makes a follower late.
     pub(crate) fn consider_all_isrs(&mut self, context: &mut Context, replicas: &mut Replicas) {
-        let lag_max_ms = context.settings.unsigned("replica.lag.time.max.ms");
+        let lag_max_ms = context.settings.unsigned(setting!("replica.lag.time.max.ms"));
         replicas.follower_sessions.expire(context.now.at, lag_max_ms);
         for partition in replicas.leaders_to_check() {
             self.consider_isr(context, replicas, partition);
@@ -139,6 +139,6 @@ impl Replication {
 fn tolerated_lag_ms(context: &Context) -> u64 {
     let is_at_fault = context.node.has_lagging_shard.load(Relaxed);
     types::mark!("stuck-shard-keeps-followers", is_at_fault);
-    let grace_ms = if is_at_fault { 2 * context.settings.unsigned("broker.session.timeout.ms") } else { 0 };
-    context.settings.unsigned("replica.lag.time.max.ms").saturating_add(grace_ms)
+    let grace_ms = if is_at_fault { 2 * context.settings.unsigned(setting!("broker.session.timeout.ms")) } else { 0 };
+    context.settings.unsigned(setting!("replica.lag.time.max.ms")).saturating_add(grace_ms)
 }

@@ -19,7 +19,7 @@ impl ClientNetworks {
         if !std::ptr::eq(self.parsed_for.as_ptr(), Arc::as_ptr(&context.image)) {
             let own = context.node.rack.as_ref()?;
             let networks =
-                context.settings.values.list(racks::NETWORKS).iter().filter_map(|it| racks::parse_network(it));
+                context.settings.get(setting!(racks::NETWORKS)).iter().filter_map(|it| racks::parse_network(it));
             self.ranges = networks.map(|(range, rack)| (range, Locality::between(own, rack))).collect();
             self.parsed_for = Arc::downgrade(&context.image);
         }

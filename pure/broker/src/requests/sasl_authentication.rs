@@ -237,7 +237,7 @@ impl CredentialStore for KnownUsers<'_> {
 
     fn token(&self, digest: Digest, id: &str) -> Option<TokenUser> {
         let token = self.context.image.users().token(id)?;
-        let key = self.context.settings.values.text(TOKEN_KEY)?;
+        let key = self.context.settings.get(setting!(TOKEN_KEY))?;
         if token.expiration_timestamp <= self.context.now.wall.0 {
             return None;
         }

@@ -46,7 +46,7 @@ impl Shard {
     }
 
     pub(super) fn on_stop_signal(&mut self) {
-        let (context, wait_ms) = (&self.context, self.context.settings.unsigned(MAINTENANCE_WAIT));
+        let (context, wait_ms) = (&self.context, self.context.settings.unsigned(setting!(MAINTENANCE_WAIT)));
         let reserves = context.me == ShardId(0)
             && wait_ms > 0
             && self.membership.is_serving()

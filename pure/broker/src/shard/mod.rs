@@ -143,7 +143,7 @@ impl Shard {
         if parts.membership.knows_image() && context.image.brokers().all(|broker| broker.id == context.node.id) {
             context.time = ClusterTime::Local;
         }
-        let slots = context.settings.unsigned("max.incremental.fetch.session.cache.slots");
+        let slots = context.settings.unsigned(setting!("max.incremental.fetch.session.cache.slots"));
         let slots = usize::try_from(slots).unwrap_or(usize::MAX);
         Shard {
             connections: Connections::new(&context),
@@ -418,8 +418,11 @@ impl Shard {
             self.context.set_timer(self.context.now.at, Deadline::ShardProbe);
         }
         if self.context.me == ShardId(0) {
-            let balance_ms =
-                self.context.settings.unsigned("leader.imbalance.check.interval.seconds").saturating_mul(1000);
+            let balance_ms = self
+                .context
+                .settings
+                .unsigned(setting!("leader.imbalance.check.interval.seconds"))
+                .saturating_mul(1000);
             self.context.set_timer(self.context.now.at.plus_ms(balance_ms.max(1000)), Deadline::Balance);
             self.context.set_timer(self.context.now.at, Deadline::Tokens);
             self.context.set_timer(self.context.now.at, Deadline::Backup);

@@ -220,7 +220,7 @@ impl Shares {
 /// The broker writes with its own permissions, so only a topic that has the prefix and has opted in is accepted.
 fn target(context: &Context, name: &Text, source: PartitionIndex) -> Result<Target, String> {
     let settings = &context.settings.values;
-    let prefix = settings.text(PREFIX).map_or("", Text::as_str);
+    let prefix = settings.get(setting!(PREFIX)).map_or("", Text::as_str);
     if name.starts_with("__") {
         return Err("the name of a dead-letter topic cannot start with __".to_owned());
     }
@@ -228,7 +228,7 @@ fn target(context: &Context, name: &Text, source: PartitionIndex) -> Result<Targ
         return Err(format!("its name does not start with {prefix:?} ({PREFIX})"));
     }
     let Some(topic) = context.image.topic_by_name(name) else {
-        if !settings.boolean(AUTO_CREATE) {
+        if !settings.get(setting!(AUTO_CREATE)) {
             return Err(format!("it does not exist; create it, or set {AUTO_CREATE}=true"));
         }
         let configs = [(OPT_IN, "true"), ("message.timestamp.type", "CreateTime")];

@@ -35,7 +35,7 @@ pub(super) fn remote_topics(image: &Image) -> BTreeSet<String> {
 pub(super) fn check(records: Result<Vec<Bytes>, String>, settings: &Settings) -> Result<(), String> {
     match records.and_then(read) {
         Ok(image) => check_image(&image, settings),
-        Err(why) if settings.boolean(SYSTEM_ENABLE) => Err(format!(
+        Err(why) if settings.get(setting!(SYSTEM_ENABLE)) => Err(format!(
             "cannot check for tiered topics: {why}. Start and stop Kafka once, or remove {SYSTEM_ENABLE} if no topic has \
              {ENABLE}=true; nothing was changed"
         )),

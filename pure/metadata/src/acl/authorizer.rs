@@ -63,13 +63,13 @@ impl Authorizer {
     /// `None` if no authorizer is configured.
     #[must_use]
     pub fn of(settings: &Settings) -> Option<Authorizer> {
-        settings.text("authorizer.class.name").filter(|class| !class.is_empty())?;
-        let given = settings.text("super.users").map_or("", |users| users.as_str());
+        settings.get(setting!("authorizer.class.name")).filter(|class| !class.is_empty())?;
+        let given = settings.get(setting!("super.users")).map_or("", |users| users.as_str());
         // Clients that do not authenticate yet keep their full access.
-        let anonymous = settings.boolean(OPTIONAL).then_some(ANONYMOUS);
+        let anonymous = settings.get(setting!(OPTIONAL)).then_some(ANONYMOUS);
         Some(Authorizer {
             super_users: split(given).chain(anonymous).map(Text::from).collect(),
-            allows_unnamed: settings.boolean("allow.everyone.if.no.acl.found"),
+            allows_unnamed: settings.get(setting!("allow.everyone.if.no.acl.found")),
         })
     }
 

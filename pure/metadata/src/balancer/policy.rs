@@ -1,7 +1,7 @@
 //! The settings of healing, balancing and decommissioning.
 
 use super::Reason;
-use crate::config::{Resource, ResourceKind, Settings};
+use crate::config::{Resource, ResourceKind, Setting, Settings};
 use crate::snapshot::config_record;
 use crate::{Image, Record, Topic, cluster_state};
 use std::collections::BTreeSet;
@@ -34,11 +34,11 @@ impl Mode {
 
     #[must_use]
     pub fn of_balancing(settings: &Settings) -> Mode {
-        Mode::of(settings, "vltava.balancing.mode").unwrap_or(Mode::Off)
+        Mode::of(settings, setting!("vltava.balancing.mode")).unwrap_or(Mode::Off)
     }
 
-    fn of(settings: &Settings, name: &str) -> Option<Mode> {
-        let text = settings.text(name)?;
+    fn of(settings: &Settings, setting: Setting<Option<Text>>) -> Option<Mode> {
+        let text = settings.get(setting)?;
         [Mode::Off, Mode::Advise, Mode::On].into_iter().find(|mode| *text == mode.name())
     }
 }
@@ -62,16 +62,15 @@ impl Policy {
     /// `settings` include the image's dynamic configs.
     #[must_use]
     pub fn of(image: &Image, settings: &Settings) -> Policy {
-        let unsigned = |name| settings.i64(name).unsigned_abs();
         let default = if cluster_state::get(image, ADVISES).is_some() { Mode::Advise } else { Mode::On };
         Policy {
-            healing: Mode::of(settings, "vltava.healing.mode").unwrap_or(default),
-            healing_delay_ms: unsigned("vltava.healing.delay.ms"),
+            healing: Mode::of(settings, setting!("vltava.healing.mode")).unwrap_or(default),
+            healing_delay_ms: settings.unsigned(setting!("vltava.healing.delay.ms")),
             balancing: Mode::of_balancing(settings),
-            interval_ms: unsigned("vltava.balancing.interval.ms"),
-            tolerance_bytes: unsigned("vltava.balancing.tolerance.bytes"),
-            disk_percent_max: unsigned("vltava.balancing.disk.percent.max"),
-            bytes_per_second: unsigned(RATE),
+            interval_ms: settings.unsigned(setting!("vltava.balancing.interval.ms")),
+            tolerance_bytes: settings.unsigned(setting!("vltava.balancing.tolerance.bytes")),
+            disk_percent_max: settings.unsigned(setting!("vltava.balancing.disk.percent.max")),
+            bytes_per_second: settings.unsigned(setting!(RATE)),
             decommissioned: decommissioned(image).collect(),
         }
     }

@@ -2,25 +2,32 @@
 //! settings, their values and a fix.
 
 use super::topic::LocalRetention;
-use super::{Overrides, ResourceKind, Settings, TopicConfig, definitions, find};
+use super::{Overrides, ResourceKind, Setting, Settings, TopicConfig, definitions};
 use crate::acl;
 
 /// The minimum share of `log.cleaner.dedupe.buffer.size` per cleaner thread.
 const DEDUPE_BYTES_MIN: i64 = 1 << 20;
 
 /// Pairs of settings in which the first must not exceed the second.
-const ORDERED: &[(&str, &str)] = &[
-    ("log.cleaner.min.compaction.lag.ms", "log.cleaner.max.compaction.lag.ms"),
-    ("group.min.session.timeout.ms", "group.max.session.timeout.ms"),
-    ("replica.fetch.wait.max.ms", "replica.socket.timeout.ms"),
-    ("replica.fetch.wait.max.ms", "replica.lag.time.max.ms"),
-    ("group.streams.num.standby.replicas", "group.streams.max.standby.replicas"),
-    ("group.share.max.size", "group.share.max.share.sessions"),
+const ORDERED: &[(Setting<i64>, Setting<i64>)] = &[
+    (setting!("log.cleaner.min.compaction.lag.ms"), setting!("log.cleaner.max.compaction.lag.ms")),
+    (setting!("group.min.session.timeout.ms"), setting!("group.max.session.timeout.ms")),
+    (setting!("replica.fetch.wait.max.ms"), setting!("replica.socket.timeout.ms")),
+    (setting!("replica.fetch.wait.max.ms"), setting!("replica.lag.time.max.ms")),
+    (setting!("group.streams.num.standby.replicas"), setting!("group.streams.max.standby.replicas")),
+    (setting!("group.share.max.size"), setting!("group.share.max.share.sessions")),
+];
+
+/// The heartbeat interval and the session timeout of each group protocol.
+pub(super) const HEARTBEATS: [(Setting<i64>, Setting<i64>); 3] = [
+    (setting!("group.consumer.heartbeat.interval.ms"), setting!("group.consumer.session.timeout.ms")),
+    (setting!("group.share.heartbeat.interval.ms"), setting!("group.share.session.timeout.ms")),
+    (setting!("group.streams.heartbeat.interval.ms"), setting!("group.streams.session.timeout.ms")),
 ];
 
 pub(super) fn problems(settings: &Settings) -> Vec<String> {
     let mut problems = Vec::new();
-    problems.extend(ORDERED.iter().filter_map(|(low, high)| order(settings, low, high)));
+    problems.extend(ORDERED.iter().filter_map(|(low, high)| order(settings, *low, *high)));
     problems.extend(group_bounds(settings));
     let checks = [
         ids,
@@ -50,28 +57,31 @@ pub(super) fn dynamic_problems(settings: &Settings) -> Vec<String> {
 }
 
 fn ids(settings: &Settings) -> Option<String> {
-    let (old, new) = (settings.i64("broker.id"), settings.i64("node.id"));
-    let differ = old >= 0 && settings.is_set("node.id") && old != new;
+    let (old, new) = (settings.get(setting!("broker.id")), settings.get(setting!("node.id")));
+    let differ = old >= 0 && settings.has(setting!("node.id")) && old != new;
     differ.then(|| "node.id and broker.id are synonyms and must have the same value".to_owned())
 }
 
 fn cordoned(settings: &Settings) -> Option<String> {
-    let known = [settings.list("log.dirs"), settings.list("log.dir")].into_iter().find(|list| !list.is_empty())?;
-    let unknown = settings.list("cordoned.log.dirs").iter().find(|path| **path != "*" && !known.contains(path))?;
+    let known = [settings.get(setting!("log.dirs")), settings.get(setting!("log.dir"))]
+        .into_iter()
+        .find(|list| !list.is_empty())?;
+    let unknown =
+        settings.get(setting!("cordoned.log.dirs")).iter().find(|path| **path != "*" && !known.contains(path))?;
     Some(format!("cordoned.log.dirs contains {unknown}, which is not in log.dirs"))
 }
 
 fn decommissioned(settings: &Settings) -> Option<String> {
-    let name = crate::balancer::DECOMMISSIONED;
-    if settings.is_set_for_node(name) {
+    let name = setting!(crate::balancer::DECOMMISSIONED);
+    if settings.is_set_for_node(name.name) {
         return Some(format!("{name} cannot be set for a single node: use `vltava broker decommission`"));
     }
-    let invalid = settings.list(name).iter().find(|id| !id.parse().is_ok_and(|id: i32| id >= 0))?;
+    let invalid = settings.get(name).iter().find(|id| !id.parse().is_ok_and(|id: i32| id >= 0))?;
     Some(format!("{name} contains {invalid}, which is not a node id"))
 }
 
-fn order(settings: &Settings, low: &str, high: &str) -> Option<String> {
-    let (min, max) = (settings.i64(low), settings.i64(high));
+fn order(settings: &Settings, low: Setting<i64>, high: Setting<i64>) -> Option<String> {
+    let (min, max) = (settings.get(low), settings.get(high));
     (min > max).then(|| format!("{low} ({min}) must not be greater than {high} ({max})"))
 }
 
@@ -84,15 +94,12 @@ fn group_bounds(settings: &Settings) -> Vec<String> {
             continue;
         };
         let [min, own] = [format!("group.{kind}.min.{rest}"), format!("group.{kind}.{rest}")];
-        let is_known = |name: &&str| find(ResourceKind::Broker, name).is_some();
-        let ranked: Vec<&str> = [min.as_str(), own.as_str(), max].into_iter().filter(is_known).collect();
+        let ranked: Vec<_> = [min.as_str(), own.as_str(), max].into_iter().filter_map(Setting::derived).collect();
         problems.extend(ranked.windows(2).filter_map(|pair| order(settings, pair[0], pair[1])));
     }
-    for kind in ["consumer", "share", "streams"] {
-        let [heartbeat, session] =
-            ["heartbeat.interval.ms", "session.timeout.ms"].map(|name| format!("group.{kind}.{name}"));
-        if settings.i64(&heartbeat) >= settings.i64(&session) {
-            problems.push(format!("{heartbeat} ({}) must be less than {session}", settings.i64(&heartbeat)));
+    for (heartbeat, session) in HEARTBEATS {
+        if settings.get(heartbeat) >= settings.get(session) {
+            problems.push(format!("{heartbeat} ({}) must be less than {session}", settings.get(heartbeat)));
         }
     }
     problems
@@ -100,14 +107,17 @@ fn group_bounds(settings: &Settings) -> Vec<String> {
 
 /// A retention time of 0 would delete all records, which is never intended for a whole broker.
 fn retention(settings: &Settings) -> Option<String> {
-    let decides = ["log.retention.ms", "log.retention.minutes", "log.retention.hours"];
-    let decides = decides.into_iter().find(|name| settings.optional_i64(name).is_some())?;
-    (settings.optional_i64(decides) == Some(0))
+    let hours = setting!("log.retention.hours");
+    let finer = [setting!("log.retention.ms"), setting!("log.retention.minutes")];
+    let set = finer.into_iter().find_map(|setting| Some((setting.name, settings.get(setting)?)));
+    let (decides, time) = set.unwrap_or((hours.name, settings.get(hours)));
+    (time == 0)
         .then(|| format!("{decides}=0 would delete all records; set a positive retention time, or -1 for no limit"))
 }
 
 fn cleaner(settings: &Settings) -> Option<String> {
-    let (bytes, threads) = (settings.i64("log.cleaner.dedupe.buffer.size"), settings.i64("log.cleaner.threads"));
+    let (bytes, threads) =
+        (settings.get(setting!("log.cleaner.dedupe.buffer.size")), settings.get(setting!("log.cleaner.threads")));
     (bytes / threads.max(1) <= DEDUPE_BYTES_MIN).then(|| {
         format!(
             "log.cleaner.dedupe.buffer.size ({bytes}) must be greater than {DEDUPE_BYTES_MIN} bytes times \
@@ -117,14 +127,17 @@ fn cleaner(settings: &Settings) -> Option<String> {
 }
 
 fn memory(settings: &Settings) -> Option<String> {
-    let (all, one) = (settings.i64("queued.max.request.bytes"), settings.i64("socket.request.max.bytes"));
-    (settings.is_set("queued.max.request.bytes") && all > 0 && all < one)
+    let (all, one) =
+        (settings.get(setting!("queued.max.request.bytes")), settings.get(setting!("socket.request.max.bytes")));
+    (settings.has(setting!("queued.max.request.bytes")) && all > 0 && all < one)
         .then(|| format!("queued.max.request.bytes ({all}) must be at least socket.request.max.bytes ({one})"))
 }
 
 fn idle(settings: &Settings) -> Option<String> {
-    let (idle, delay) =
-        (settings.i64("connections.max.idle.ms"), settings.i64("connection.failed.authentication.delay.ms"));
+    let (idle, delay) = (
+        settings.get(setting!("connections.max.idle.ms")),
+        settings.get(setting!("connection.failed.authentication.delay.ms")),
+    );
     (idle >= 0 && idle <= delay).then(|| {
         format!(
             "connections.max.idle.ms ({idle}) must be greater than connection.failed.authentication.delay.ms \
@@ -134,8 +147,9 @@ fn idle(settings: &Settings) -> Option<String> {
 }
 
 fn addresses(settings: &Settings) -> Option<String> {
-    let has_exceptions = settings.text("max.connections.per.ip.overrides").is_some_and(|text| !text.is_empty());
-    (settings.i64("max.connections.per.ip") == 0 && !has_exceptions).then(|| {
+    let has_exceptions =
+        settings.get(setting!("max.connections.per.ip.overrides")).is_some_and(|text| !text.is_empty());
+    (settings.get(setting!("max.connections.per.ip")) == 0 && !has_exceptions).then(|| {
         "max.connections.per.ip=0 would reject all connections; raise it, or list the allowed addresses \
          in max.connections.per.ip.overrides"
             .to_owned()
@@ -144,14 +158,14 @@ fn addresses(settings: &Settings) -> Option<String> {
 
 /// Ignoring an unsupported authorizer would leave the broker without authorization.
 fn authorizer(settings: &Settings) -> Option<String> {
-    let class = settings.text("authorizer.class.name")?;
+    let class = settings.get(setting!("authorizer.class.name"))?;
     let is_known = ["", acl::CLASS, acl::CLASS_OF_ZOOKEEPER].contains(&&**class);
     (!is_known)
         .then(|| format!("authorizer.class.name={class} is not supported; set it to {} to enforce ACLs", acl::CLASS))
 }
 
 fn super_users(settings: &Settings) -> Option<String> {
-    let users = settings.text("super.users")?;
+    let users = settings.get(setting!("super.users"))?;
     let wrong = acl::split(users).find(|user| !user.contains(':'))?;
     Some(format!(
         "super.users has the invalid principal {wrong:?}: expected TYPE:NAME, such as User:{wrong}, \
@@ -160,7 +174,7 @@ fn super_users(settings: &Settings) -> Option<String> {
 }
 
 fn protocols(settings: &Settings) -> Option<String> {
-    let name = "group.coordinator.rebalance.protocols";
-    let has_classic = settings.list(name).iter().any(|protocol| *protocol == "classic");
+    let name = setting!("group.coordinator.rebalance.protocols");
+    let has_classic = settings.get(name).iter().any(|protocol| *protocol == "classic");
     (!has_classic).then(|| format!("{name} must include classic"))
 }

@@ -190,9 +190,15 @@ impl Definition {
 
     /// The default from `OUR_DEFAULTS`, or else Kafka's.
     #[must_use]
-    pub fn default(&self) -> Option<&'static str> {
-        let ours = super::OUR_DEFAULTS.iter().find(|ours| ours.name == self.name);
-        Some(ours.map_or(self.kafka_default, |ours| ours.value)).filter(|value| *value != NULL)
+    pub const fn default(&self) -> Option<&'static str> {
+        let (mut value, mut rest) = (self.kafka_default, super::OUR_DEFAULTS);
+        while let [ours, others @ ..] = rest {
+            if is_same(ours.name, self.name) {
+                value = ours.value;
+            }
+            rest = others;
+        }
+        if is_same(value, NULL) { None } else { Some(value) }
     }
 
     /// Whether the value is a secret, which DescribeConfigs never returns.
@@ -321,6 +327,18 @@ impl Definition {
     }
 }
 
+/// `==` for constants.
+pub(super) const fn is_same(one: &str, other: &str) -> bool {
+    let (mut one, mut other) = (one.as_bytes(), other.as_bytes());
+    while let ([first, rest @ ..], [second, others @ ..]) = (one, other) {
+        if *first != *second {
+            return false;
+        }
+        (one, other) = (rest, others);
+    }
+    matches!((one, other), ([], []))
+}
+
 /// Formats a number as Java's `Double.toString` does.
 fn java_double(value: f64) -> String {
     let size = value.abs();
@@ -372,27 +390,4 @@ pub enum Value {
     Real(f64),
     Text(Text),
     List(Vec<Text>),
-}
-
-/// Defines typed accessors. They panic on another type: setting names are literals in the code, so any test that
-/// reaches the call finds the mistake.
-macro_rules! typed {
-    ($($name:ident: $kind:ident => $plain:ty, $word:literal;)*) => {
-        impl Value {
-            $(pub(super) fn $name(&self, of: &str) -> &$plain {
-                match self {
-                    Value::$kind(value) => value,
-                    other => panic!("{of} is not {}: {other:?}", $word),
-                }
-            })*
-        }
-    };
-}
-
-typed! {
-    boolean: Boolean => bool, "a BOOLEAN";
-    integer: Integer => i64, "a number";
-    real: Real => f64, "a DOUBLE";
-    text: Text => Text, "a STRING";
-    list: List => [Text], "a LIST";
 }

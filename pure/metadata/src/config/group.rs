@@ -1,5 +1,6 @@
 //! The effective configuration of one consumer, share or streams group: its own configs over the broker's settings.
 
+use super::setting::{GROUP, Setting, Type};
 use super::{Overrides, Resource, ResourceKind, Settings, Value, find};
 use crate::GroupProtocol;
 use crate::image::Image;
@@ -71,9 +72,17 @@ impl GroupConfig {
         macro_rules! membership {
             ($protocol:literal) => {
                 Membership {
-                    session_timeout_ms: values.number(concat!("group.", $protocol, ".session.timeout.ms")),
-                    heartbeat_interval_ms: values.number(concat!("group.", $protocol, ".heartbeat.interval.ms")),
-                    assignment_interval_ms: values.number(concat!("group.", $protocol, ".assignment.interval.ms")),
+                    session_timeout_ms: values.number(setting!(concat!("group.", $protocol, ".session.timeout.ms"))),
+                    heartbeat_interval_ms: values.number(setting!(concat!(
+                        "group.",
+                        $protocol,
+                        ".heartbeat.interval.ms"
+                    ))),
+                    assignment_interval_ms: values.number(setting!(concat!(
+                        "group.",
+                        $protocol,
+                        ".assignment.interval.ms"
+                    ))),
                 }
             };
         }
@@ -82,11 +91,11 @@ impl GroupConfig {
             share: membership!("share"),
             streams: membership!("streams"),
             delivery: values.delivery(image),
-            standby_replicas: values.number("group.streams.num.standby.replicas"),
-            rack_aware_tags: values.list("group.streams.rack.aware.assignment.tags"),
-            initial_rebalance_delay_ms: values.number("group.streams.initial.rebalance.delay.ms"),
-            task_offset_interval_ms: values.number("group.streams.task.offset.interval.ms"),
-            acceptable_recovery_lag: values.long("group.streams.acceptable.recovery.lag"),
+            standby_replicas: values.number(setting!("group.streams.num.standby.replicas")),
+            rack_aware_tags: values.list(setting!("group.streams.rack.aware.assignment.tags")),
+            initial_rebalance_delay_ms: values.number(setting!("group.streams.initial.rebalance.delay.ms")),
+            task_offset_interval_ms: values.number(setting!("group.streams.task.offset.interval.ms")),
+            acceptable_recovery_lag: values.long(setting!("group.streams.acceptable.recovery.lag")),
         }
     }
 }
@@ -98,22 +107,23 @@ struct Values<'a> {
 
 impl Values<'_> {
     fn delivery(&self, image: &Image) -> ShareDelivery {
-        let text = |name| self.own(name).map(|value| value.text(name).clone());
-        let flag = |name| self.own(name).map(|value| *value.boolean(name));
-        let millis = |name| self.own(name).and_then(|value| u32::try_from(*value.integer(name)).ok());
-        let offset_reset = text("share.auto.offset.reset").and_then(|text| OffsetReset::parse(&text));
+        let millis = |setting| u32::try_from(self.get::<i64>(setting)).expect("validated as a non-negative INT");
+        let offset_reset = self.get(setting!(Group, "share.auto.offset.reset")).and_then(|it| OffsetReset::parse(&it));
+        let delivery_count_limit = self.number(setting!("group.share.delivery.count.limit"));
         ShareDelivery {
-            record_lock_duration_ms: self.number("group.share.record.lock.duration.ms"),
-            delivery_count_limit: i16::try_from(self.number("group.share.delivery.count.limit")).unwrap_or(i16::MAX),
-            record_locks_max: self.number("group.share.partition.max.record.locks"),
+            record_lock_duration_ms: self.number(setting!("group.share.record.lock.duration.ms")),
+            delivery_count_limit: i16::try_from(delivery_count_limit).unwrap_or(i16::MAX),
+            record_locks_max: self.number(setting!("group.share.partition.max.record.locks")),
             offset_reset: offset_reset.unwrap_or(OffsetReset::Latest),
-            read_committed: text("share.isolation.level").is_some_and(|level| level == "read_committed"),
-            renew_enabled: flag("share.renew.acknowledge.enable").unwrap_or(true),
-            delay_ms: millis("vltava.share.delivery.delay.ms").unwrap_or(0),
-            retry_backoff_ms: millis("vltava.share.retry.backoff.ms").unwrap_or(0),
-            retry_backoff_max_ms: millis("vltava.share.retry.backoff.max.ms").unwrap_or(RETRY_BACKOFF_MAX_MS),
-            dead_letter_topic: text("errors.deadletterqueue.topic.name").filter(|name| !name.is_empty()),
-            dead_letter_copies_record: flag("errors.deadletterqueue.copy.record.enable").unwrap_or(false),
+            read_committed: self.get(setting!(Group, "share.isolation.level")).is_some_and(|it| it == "read_committed"),
+            renew_enabled: self.get(setting!(Group, "share.renew.acknowledge.enable")),
+            delay_ms: millis(setting!(Group, "vltava.share.delivery.delay.ms")),
+            retry_backoff_ms: millis(setting!(Group, "vltava.share.retry.backoff.ms")),
+            retry_backoff_max_ms: millis(setting!(Group, "vltava.share.retry.backoff.max.ms")),
+            dead_letter_topic: self
+                .get(setting!(Group, "errors.deadletterqueue.topic.name"))
+                .filter(|it| !it.is_empty()),
+            dead_letter_copies_record: self.get(setting!(Group, "errors.deadletterqueue.copy.record.enable")),
             stores_archiving: image.feature(GroupProtocol::Share.feature()) >= Some(2)
                 || image.kafka_brokers().next().is_none(),
         }
@@ -125,36 +135,35 @@ impl Values<'_> {
         find(ResourceKind::Group, name)?.parse(stored).ok()
     }
 
-    fn list(&self, setting: &str) -> Vec<Text> {
-        let name = setting.strip_prefix("group.").expect("a broker setting for groups");
-        self.own(name).map_or_else(|| self.settings.list(setting).to_vec(), |own| own.list(name).to_vec())
+    /// A config without a broker setting.
+    fn get<T: Type>(&self, setting: Setting<T, GROUP>) -> T {
+        let default = || find(ResourceKind::Group, setting.name).and_then(|it| it.parse(it.default()?).ok());
+        T::read_owned(self.own(setting.name).or_else(default).as_ref())
     }
 
-    fn number(&self, setting: &str) -> u32 {
+    fn list(&self, setting: Setting<Vec<Text>>) -> Vec<Text> {
+        let name = setting.name.strip_prefix("group.").expect("a broker setting for groups");
+        self.own(name).map_or_else(|| self.settings.get(setting).to_vec(), |own| Vec::read_owned(Some(&own)))
+    }
+
+    fn number(&self, setting: Setting<i64>) -> u32 {
         u32::try_from(self.long(setting)).expect("validated as a non-negative INT")
     }
 
     /// The group's value for a broker setting. As in Kafka it is clamped, because the bounds may have changed since.
-    fn long(&self, setting: &str) -> i64 {
-        let name = setting.strip_prefix("group.").expect("a broker setting for groups");
-        self.own(name).map_or_else(
-            || self.settings.i64(setting),
-            |own| {
-                let bound = |which| bound(name, which).map(|setting| self.settings.i64(setting));
-                (*own.integer(name)).min(bound("max").unwrap_or(i64::MAX)).max(bound("min").unwrap_or(0))
-            },
-        )
+    fn long(&self, setting: Setting<i64>) -> i64 {
+        let name = setting.name.strip_prefix("group.").expect("a broker setting for groups");
+        let Some(own) = self.own(name) else { return self.settings.get(setting) };
+        let bound = |which| bound(name, which).map(|setting| self.settings.get(setting));
+        i64::read(Some(&own)).min(bound("max").unwrap_or(i64::MAX)).max(bound("min").unwrap_or(0))
     }
 }
 
-/// The default of `vltava.share.retry.backoff.max.ms`.
-const RETRY_BACKOFF_MAX_MS: u32 = 60_000;
-
 /// The broker setting that is the `min` or `max` of a group config, if there is one.
-pub(super) fn bound(config: &str, which: &str) -> Option<&'static str> {
+pub(super) fn bound(config: &str, which: &str) -> Option<Setting<i64>> {
     let (protocol, rest) = config.split_once('.')?;
     let name = format!("group.{protocol}.{which}.{}", rest.strip_prefix("num.").unwrap_or(rest));
-    find(ResourceKind::Broker, &name).map(|definition| definition.name)
+    Setting::derived(&name)
 }
 
 impl OffsetReset {
@@ -200,7 +209,7 @@ fn split_sign(text: &str) -> (i64, &str) {
     text.strip_prefix('-').map_or_else(|| (1, text.strip_prefix('+').unwrap_or(text)), |rest| (-1, rest))
 }
 
-const ASSIGNORS: &str = "group.consumer.assignors";
+const ASSIGNORS: Setting<Vec<Text>> = setting!("group.consumer.assignors");
 /// The built-in assignors of consumer groups, with the names of Kafka's classes.
 const BUILT_IN: [(&str, &str); 2] = [("uniform", "UniformAssignor"), ("range", "RangeAssignor")];
 
@@ -213,14 +222,14 @@ impl Settings {
     /// The names of the assignors that consumer groups may use, the default first. Never empty.
     #[must_use]
     pub fn consumer_assignors(&self) -> Vec<&'static str> {
-        let names: Vec<_> = self.list(ASSIGNORS).iter().filter_map(|configured| built_in(configured)).collect();
+        let names: Vec<_> = self.get(ASSIGNORS).iter().filter_map(|configured| built_in(configured)).collect();
         if names.is_empty() { vec![BUILT_IN[0].0] } else { names }
     }
 
     /// The setting and a warning, if it names a Java assignor.
     pub(super) fn custom_assignors(&self) -> Option<(&'static str, &'static str)> {
         let why = "Not active: Java assignors cannot be loaded, so only the built-in ones are used.";
-        self.list(ASSIGNORS).iter().any(|configured| built_in(configured).is_none()).then_some((ASSIGNORS, why))
+        self.get(ASSIGNORS).iter().any(|configured| built_in(configured).is_none()).then_some((ASSIGNORS.name, why))
     }
 }
 
@@ -261,8 +270,8 @@ mod tests {
         let own = [("consumer.session.timeout.ms", "1000"), ("streams.num.standby.replicas", "9")];
         let own: Overrides = own.into_iter().map(|(name, value)| (name.into(), value.into())).collect();
         let values = Values { settings: &Settings::default(), own: Some(&own) };
-        assert_eq!(values.number("group.consumer.session.timeout.ms"), 45_000);
-        assert_eq!(values.number("group.streams.num.standby.replicas"), 2);
+        assert_eq!(values.number(setting!("group.consumer.session.timeout.ms")), 45_000);
+        assert_eq!(values.number(setting!("group.streams.num.standby.replicas")), 2);
         let default = find(ResourceKind::Group, "vltava.share.retry.backoff.max.ms").unwrap().default();
         assert_eq!(default, Some(&*values.delivery(&Image::default()).retry_backoff_max_ms.to_string()));
     }

@@ -4,7 +4,7 @@
 //! configs. After one rejected value it logs an error and runs without **any** of them, including the retention. A start
 //! counts as a change from the static values, unless a metadata snapshot happens to hold the configs.
 
-use super::{Overrides, Resource, Settings, Source, consistency, listener, topic};
+use super::{Overrides, Resource, Setting, Settings, Source, consistency, listener, topic};
 use crate::api_error::refuse;
 use crate::{MetadataVersion, Refused};
 use std::fmt;
@@ -15,20 +15,20 @@ const NETWORK_THREADS: &str = "num.network.threads";
 const REPORTERS: &str = "metric.reporters";
 
 /// The sizes that Kafka at most halves or doubles in one change. They have no effect here.
-pub(super) const THREAD_POOLS: [&str; 10] = [
-    "background.threads",
-    "log.cleaner.threads",
-    "num.io.threads",
-    NETWORK_THREADS,
-    RECOVERY_THREADS,
-    "num.replica.fetchers",
-    "remote.log.manager.copier.thread.pool.size",
-    "remote.log.manager.expiration.thread.pool.size",
-    "remote.log.manager.follower.thread.pool.size",
-    "remote.log.reader.threads",
+pub(super) const THREAD_POOLS: [Setting<i64>; 10] = [
+    setting!("background.threads"),
+    setting!("log.cleaner.threads"),
+    setting!("num.io.threads"),
+    setting!(NETWORK_THREADS),
+    setting!(RECOVERY_THREADS),
+    setting!("num.replica.fetchers"),
+    setting!("remote.log.manager.copier.thread.pool.size"),
+    setting!("remote.log.manager.expiration.thread.pool.size"),
+    setting!("remote.log.manager.follower.thread.pool.size"),
+    setting!("remote.log.reader.threads"),
 ];
 /// Those that a dedicated controller has.
-const CONTROLLER_POOLS: [&str; 2] = ["num.io.threads", NETWORK_THREADS];
+const CONTROLLER_POOLS: [Setting<i64>; 2] = [setting!("num.io.threads"), setting!(NETWORK_THREADS)];
 
 /// A reason for Kafka to discard dynamic configs.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -48,7 +48,7 @@ impl fmt::Display for KafkaRejection {
 /// The Kafka node that applies the configs.
 #[derive(Clone, Copy)]
 struct Node {
-    pools: &'static [&'static str],
+    pools: &'static [Setting<i64>],
     /// Its release supports at least this.
     metadata_version: MetadataVersion,
 }
@@ -57,8 +57,8 @@ impl Settings {
     /// Why Kafka would discard dynamic configs if it started with these settings, in a cluster at this `metadata.version`.
     #[must_use]
     pub fn kafka_rejections(&self, metadata_version: i16) -> Vec<KafkaRejection> {
-        let is_controller = matches!(self.list("process.roles"), [role] if *role == "controller");
-        let pools: &[&str] = if is_controller { &CONTROLLER_POOLS } else { &THREAD_POOLS };
+        let is_controller = matches!(self.get(setting!("process.roles")), [role] if *role == "controller");
+        let pools: &[Setting<i64>] = if is_controller { &CONTROLLER_POOLS } else { &THREAD_POOLS };
         Node { pools, metadata_version: MetadataVersion(metadata_version) }.start(self)
     }
 }
@@ -129,16 +129,17 @@ impl Node {
     }
 
     fn resized_pools(self, before: &Settings, after: &Settings, changed: &[(Text, Text)]) -> Vec<String> {
-        let size = |settings: &Settings, name: &str| match settings.is_set(name) {
+        let size = |settings: &Settings, pool: Setting<i64>| match settings.has(pool) {
             // The default of Kafka 3.9.
-            false if name == RECOVERY_THREADS && self.metadata_version < MetadataVersion::KAFKA_4_0 => 1,
-            _ => settings.i64(name),
+            false if pool.name == RECOVERY_THREADS && self.metadata_version < MetadataVersion::KAFKA_4_0 => 1,
+            _ => settings.get(pool),
         };
-        let general = self.pools.iter().map(|name| (*name, size(before, name), size(after, name)));
+        let general = self.pools.iter().map(|pool| (pool.name, size(before, *pool), size(after, *pool)));
         let of_listeners = changed.iter().filter_map(|(name, value)| {
             listener::split_listener(name).filter(|(_, rest)| *rest == NETWORK_THREADS)?;
             let own = before.listener_values().find(|(_, known, _)| *known == name);
-            let old = own.and_then(|(.., old)| old.parse().ok()).unwrap_or_else(|| before.i64(NETWORK_THREADS));
+            let old =
+                own.and_then(|(.., old)| old.parse().ok()).unwrap_or_else(|| before.get(setting!(NETWORK_THREADS)));
             Some((name.as_str(), old, value.parse().ok()?))
         });
         let rejected = general
@@ -170,7 +171,8 @@ fn fixed_listener_config(changed: &[(Text, Text)]) -> Option<String> {
 }
 
 fn new_reporters<'a>(before: &'a Settings, after: &'a Settings) -> impl Iterator<Item = String> + 'a {
-    let added = after.list(REPORTERS).iter().filter(|reporter| !before.list(REPORTERS).contains(reporter));
+    let added =
+        after.get(setting!(REPORTERS)).iter().filter(|reporter| !before.get(setting!(REPORTERS)).contains(reporter));
     added.map(|reporter| format!("the class {reporter} in {REPORTERS} must be on Kafka's class path"))
 }
 

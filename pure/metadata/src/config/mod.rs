@@ -3,6 +3,11 @@
 //!
 //! Independent of where settings come from (files, command line, environment) and of the wire protocol.
 
+// First, because the other modules use its `setting!`.
+#[macro_use]
+pub mod setting;
+
+mod compat;
 mod consistency;
 mod definition;
 mod describe;
@@ -26,6 +31,7 @@ pub use group::{GroupConfig, Membership, OffsetReset, ShareDelivery};
 pub use kafka_reconfiguration::{KafkaRejection, check_change_for_kafka, check_defaults_for_kafka};
 pub use listener::{LISTENER_PREFIX, split_listener};
 pub use resource::{Overrides, Resource, ResourceKind, Source};
+pub use setting::Setting;
 pub use settings::Settings;
 pub use throttled::ThrottledReplicas;
 pub use topic::{CleanupPolicy, Compression, TopicConfig};
@@ -73,14 +79,7 @@ pub const OUR_DEFAULTS: &[OurDefault] = &[
 
 /// All configurations of a kind of resource.
 pub fn definitions(kind: ResourceKind) -> impl Iterator<Item = &'static Definition> {
-    let tables: &[&[Definition]] = match kind {
-        ResourceKind::Broker => table::BROKER,
-        ResourceKind::Topic => table::TOPIC,
-        ResourceKind::Group => table::GROUP,
-        ResourceKind::ClientMetrics => table::CLIENT_METRICS,
-        ResourceKind::BrokerLogger => &[],
-    };
-    tables.iter().copied().flatten()
+    table::of(kind).iter().copied().flatten()
 }
 
 #[must_use]

@@ -2,33 +2,33 @@
 //! values.
 
 use super::definition::{Definition, Status, UpdateMode, Value};
+use super::setting::{Setting, Type};
 use super::{
     Difference, Overrides, RETENTION_PAUSED, Resource, ResourceKind, Source, consistency, definitions, find, listener,
     nearest,
 };
 use crate::image::Image;
 use std::collections::BTreeMap;
-use types::{HashMap, NodeId, Text};
+use types::{NodeId, Text};
 
 /// In order of precedence.
 const LAYERS: [Source; 3] = [Source::DynamicBroker, Source::DynamicDefaultBroker, Source::StaticBroker];
 
-/// Validated settings. A getter panics on an unknown name or the wrong type: names are literals in the code, so any
-/// test that reaches the call finds the mistake.
+/// Validated settings, which are read as `settings.get(setting!("num.partitions"))`.
 #[derive(Clone, Debug)]
 pub struct Settings {
     layers: [BTreeMap<&'static str, Text>; 3],
     /// Values whose names have a listener prefix, by layer. Dynamic ones are kept even if they are invalid, so that a listener
     /// fails instead of falling back to weaker settings.
     of_listeners: [Overrides; 3],
-    /// Read on the data path.
-    effective: HashMap<&'static str, Option<Value>>,
+    /// The parsed values, in the order of their definitions.
+    pub(super) effective: Vec<Option<Value>>,
 }
 
 impl Default for Settings {
     fn default() -> Settings {
         let mut settings =
-            Settings { layers: Default::default(), of_listeners: Default::default(), effective: HashMap::default() };
+            Settings { layers: Default::default(), of_listeners: Default::default(), effective: Vec::new() };
         settings.resolve();
         settings
     }
@@ -125,7 +125,7 @@ impl Settings {
         // Kafka with ZooKeeper stores passwords encrypted: the ciphertext must not replace the static value.
         let is_ignored = |name: &str, value: &str| {
             crate::zookeeper::is_encrypted(value)
-                || listener::is_security(name) && self.boolean("vltava.security.ignore.dynamic")
+                || listener::is_security(name) && self.get(setting!("vltava.security.ignore.dynamic"))
         };
         let mut usable = overrides.cloned().unwrap_or_default();
         usable.retain(|name, value| !is_ignored(name, value));
@@ -194,8 +194,8 @@ impl Settings {
     /// `node.id`, or its older synonym `broker.id`.
     #[must_use]
     pub fn node_id(&self) -> NodeId {
-        let old = self.i64("broker.id");
-        let id = if old >= 0 && !self.is_set("node.id") { old } else { self.i64("node.id") };
+        let old = self.get(setting!("broker.id"));
+        let id = if old >= 0 && !self.has(setting!("node.id")) { old } else { self.get(setting!("node.id")) };
         NodeId(i32::try_from(id).expect("validated as INT"))
     }
 
@@ -203,7 +203,7 @@ impl Settings {
     #[must_use]
     pub fn pauses_retention(&self) -> bool {
         let is_static = self.layers[2].get(RETENTION_PAUSED).is_some_and(|value| value.eq_ignore_ascii_case("true"));
-        is_static || self.boolean(RETENTION_PAUSED)
+        is_static || self.get(setting!(RETENTION_PAUSED))
     }
 
     /// Whether the setting has a static value, or a dynamic one for this node alone.
@@ -217,56 +217,35 @@ impl Settings {
         layer.map_or(Source::Default, |layer| LAYERS[layer])
     }
 
-    /// Whether the setting has a static or dynamic value.
+    /// Like `has`, for a name that is not known at compile time.
     #[must_use]
     pub fn is_set(&self, name: &str) -> bool {
         self.layers.iter().any(|layer| layer.contains_key(name))
     }
 
+    /// Whether the setting has a static or dynamic value.
     #[must_use]
-    pub fn boolean(&self, name: &str) -> bool {
-        *self.value(name).boolean(name)
+    pub fn has<T>(&self, setting: Setting<T>) -> bool {
+        self.is_set(setting.name)
     }
 
+    #[inline]
     #[must_use]
-    pub fn i64(&self, name: &str) -> i64 {
-        self.optional_i64(name).unwrap_or_else(|| panic!("{name} may be unset"))
+    pub fn get<T: Type>(&self, setting: Setting<T>) -> T::Borrowed<'_> {
+        T::read(self.effective[setting.index].as_ref())
     }
 
-    /// A number that may be unset.
+    /// A negative value counts as 0.
+    #[inline]
     #[must_use]
-    pub fn optional_i64(&self, name: &str) -> Option<i64> {
-        Some(*self.optional(name)?.integer(name))
-    }
-
-    #[must_use]
-    pub fn f64(&self, name: &str) -> f64 {
-        *self.value(name).real(name)
-    }
-
-    #[must_use]
-    pub fn text(&self, name: &str) -> Option<&Text> {
-        Some(self.optional(name)?.text(name))
+    pub fn unsigned(&self, setting: Setting<i64>) -> u64 {
+        u64::try_from(self.get(setting)).unwrap_or(0)
     }
 
     /// The effective value, unparsed.
     #[must_use]
     pub fn shown(&self, name: &str) -> Option<Text> {
         self.effective_text(find(ResourceKind::Broker, name)?)
-    }
-
-    /// The elements of a list; empty if it is unset.
-    #[must_use]
-    pub fn list(&self, name: &str) -> &[Text] {
-        self.optional(name).map_or(&[], |value| value.list(name))
-    }
-
-    fn value(&self, name: &str) -> &Value {
-        self.optional(name).unwrap_or_else(|| panic!("{name} may be unset"))
-    }
-
-    pub(super) fn optional(&self, name: &str) -> Option<&Value> {
-        self.effective.get(name).unwrap_or_else(|| panic!("no configuration is called {name}")).as_ref()
     }
 
     /// All values of a setting in order of precedence, ending with the default.
@@ -286,8 +265,7 @@ impl Settings {
     fn resolve(&mut self) {
         let resolved = definitions(ResourceKind::Broker).map(|definition| {
             let text = self.effective_text(definition);
-            let value = text.map(|text| definition.parse(&text).expect("defaults and settings are validated"));
-            (definition.name, value)
+            text.map(|text| definition.parse(&text).expect("defaults and settings are validated"))
         });
         self.effective = resolved.collect();
     }

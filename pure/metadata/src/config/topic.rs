@@ -1,17 +1,24 @@
 //! The effective configuration of a topic: its overrides, or else their broker synonyms.
 
 use super::definition::{Definition, Value};
+use super::setting::{Position, Setting, TOPIC, Type};
+use super::table::SYNONYMS;
 use super::{Overrides, ResourceKind, Settings, Source, find};
 use types::Text;
 
 /// The broker setting that provides a topic setting's default.
-pub(super) struct BrokerSynonym {
+pub struct BrokerSynonym {
     pub name: &'static str,
+    index: usize,
     /// Milliseconds per unit, for a duration whose negative values mean no limit.
     unit_ms: Option<i64>,
 }
 
 impl BrokerSynonym {
+    const fn new(name: &'static str, unit_ms: Option<i64>) -> BrokerSynonym {
+        BrokerSynonym { name, index: Position::of(ResourceKind::Broker, name).index, unit_ms }
+    }
+
     /// Converts a value to the unit of the topic config.
     fn convert(&self, value: i64) -> i64 {
         match self.unit_ms {
@@ -22,57 +29,18 @@ impl BrokerSynonym {
     }
 }
 
-const fn same(name: &'static str) -> BrokerSynonym {
-    BrokerSynonym { name, unit_ms: None }
+pub(super) const fn same(name: &'static str) -> BrokerSynonym {
+    BrokerSynonym::new(name, None)
 }
-const fn milliseconds(name: &'static str) -> BrokerSynonym {
-    BrokerSynonym { name, unit_ms: Some(1) }
+pub(super) const fn milliseconds(name: &'static str) -> BrokerSynonym {
+    BrokerSynonym::new(name, Some(1))
 }
-const fn minutes(name: &'static str) -> BrokerSynonym {
-    BrokerSynonym { name, unit_ms: Some(60_000) }
+pub(super) const fn minutes(name: &'static str) -> BrokerSynonym {
+    BrokerSynonym::new(name, Some(60_000))
 }
-const fn hours(name: &'static str) -> BrokerSynonym {
-    BrokerSynonym { name, unit_ms: Some(3_600_000) }
+pub(super) const fn hours(name: &'static str) -> BrokerSynonym {
+    BrokerSynonym::new(name, Some(3_600_000))
 }
-
-/// The broker settings that an unset topic config falls back to. The first that has a value wins.
-const SYNONYMS: &[(&str, &[BrokerSynonym])] = &[
-    ("cleanup.policy", &[same("log.cleanup.policy")]),
-    ("compression.gzip.level", &[same("compression.gzip.level")]),
-    ("compression.lz4.level", &[same("compression.lz4.level")]),
-    ("compression.type", &[same("compression.type")]),
-    ("compression.zstd.level", &[same("compression.zstd.level")]),
-    ("delete.retention.ms", &[same("log.cleaner.delete.retention.ms")]),
-    ("file.delete.delay.ms", &[same("log.segment.delete.delay.ms")]),
-    ("flush.messages", &[same("log.flush.interval.messages")]),
-    ("flush.ms", &[same("log.flush.interval.ms"), same("log.flush.scheduler.interval.ms")]),
-    ("index.interval.bytes", &[same("log.index.interval.bytes")]),
-    ("local.retention.bytes", &[same("log.local.retention.bytes")]),
-    ("local.retention.ms", &[same("log.local.retention.ms")]),
-    ("max.compaction.lag.ms", &[same("log.cleaner.max.compaction.lag.ms")]),
-    ("max.decompressed.message.bytes", &[same("max.decompressed.message.bytes")]),
-    ("max.message.bytes", &[same("message.max.bytes")]),
-    ("message.timestamp.after.max.ms", &[same("log.message.timestamp.after.max.ms")]),
-    ("message.timestamp.before.max.ms", &[same("log.message.timestamp.before.max.ms")]),
-    ("message.timestamp.type", &[same("log.message.timestamp.type")]),
-    ("min.cleanable.dirty.ratio", &[same("log.cleaner.min.cleanable.ratio")]),
-    ("min.compaction.lag.ms", &[same("log.cleaner.min.compaction.lag.ms")]),
-    ("min.insync.replicas", &[same("min.insync.replicas")]),
-    ("preallocate", &[same("log.preallocate")]),
-    ("remote.copy.lag.bytes", &[same("log.remote.copy.lag.bytes")]),
-    ("remote.copy.lag.ms", &[same("log.remote.copy.lag.ms")]),
-    ("retention.bytes", &[same("log.retention.bytes")]),
-    (
-        "retention.ms",
-        &[milliseconds("log.retention.ms"), minutes("log.retention.minutes"), hours("log.retention.hours")],
-    ),
-    ("segment.bytes", &[same("log.segment.bytes")]),
-    ("segment.index.bytes", &[same("log.index.size.max.bytes")]),
-    ("segment.jitter.ms", &[same("log.roll.jitter.ms"), hours("log.roll.jitter.hours")]),
-    ("segment.ms", &[same("log.roll.ms"), hours("log.roll.hours")]),
-    ("unclean.leader.election.enable", &[same("unclean.leader.election.enable")]),
-    ("vltava.remote.backup.enable", &[same("vltava.log.remote.backup.enable")]),
-];
 
 pub(super) fn synonyms(topic_config: &str) -> &'static [BrokerSynonym] {
     SYNONYMS.iter().find(|(name, _)| *name == topic_config).map_or(&[], |(_, beside)| beside)
@@ -107,7 +75,7 @@ fn default_text(settings: &Settings, definition: &Definition) -> Option<Text> {
         if beside.unit_ms.is_none() {
             return Some(text);
         }
-        let value = settings.optional_i64(beside.name)?;
+        let value = Option::<i64>::read(settings.effective[beside.index].as_ref())?;
         Some(Text::from(beside.convert(value).to_string()))
     })
 }
@@ -148,9 +116,13 @@ pub enum Compression {
     },
 }
 
-/// Defines the config struct, with the expression that reads each field.
+/// Defines the config struct, with the method of `Values` that reads each field, and the setting that it reads.
 macro_rules! topic_config {
-    ($(#[$about:meta])* pub struct $name:ident { $($(#[$what:meta])* pub $field:ident: $type:ty = $read:expr,)* }) => {
+    (
+        $(#[$about:meta])* pub struct $name:ident {
+            $($(#[$what:meta])* pub $field:ident: $type:ty = $read:ident($($setting:literal)?),)*
+        }
+    ) => {
         $(#[$about])*
         pub struct $name {
             $($(#[$what])* pub $field: $type,)*
@@ -160,9 +132,8 @@ macro_rules! topic_config {
             /// Resolves the topic's overrides `set` against the broker's `settings`.
             #[must_use]
             pub fn effective(settings: &Settings, set: &Overrides) -> $name {
-                $(let $field: fn(&Values<'_>) -> $type = $read;)*
                 let values = Values { settings, set };
-                $name { $($field: $field(&values),)* }
+                $name { $($field: values.$read($(setting!(Topic, $setting))?),)* }
             }
         }
     };
@@ -172,39 +143,39 @@ topic_config! {
     /// The values that a topic's logs enforce, in milliseconds and bytes; `i64::MAX` is never, -1 is no limit.
     #[derive(Clone, Copy, Debug, PartialEq)]
     pub struct TopicConfig {
-        pub cleanup_policy: CleanupPolicy = |values| values.cleanup_policy(),
-        pub compression: Compression = |values| values.compression(),
-        pub delete_retention_ms: i64 = |values| values.i64("delete.retention.ms"),
-        pub file_delete_delay_ms: i64 = |values| values.i64("file.delete.delay.ms"),
-        pub flush_messages: i64 = |values| values.i64("flush.messages"),
-        pub flush_ms: i64 = |values| values.i64("flush.ms"),
-        pub index_interval_bytes: i32 = |values| values.i32("index.interval.bytes"),
+        pub cleanup_policy: CleanupPolicy = cleanup_policy(),
+        pub compression: Compression = compression(),
+        pub delete_retention_ms: i64 = get("delete.retention.ms"),
+        pub file_delete_delay_ms: i64 = get("file.delete.delay.ms"),
+        pub flush_messages: i64 = get("flush.messages"),
+        pub flush_ms: i64 = get("flush.ms"),
+        pub index_interval_bytes: i32 = i32("index.interval.bytes"),
         /// -2 stands for the total retention.
-        pub local_retention_bytes: i64 = |values| values.i64("local.retention.bytes"),
-        pub local_retention_ms: i64 = |values| values.i64("local.retention.ms"),
-        pub max_compaction_lag_ms: i64 = |values| values.i64("max.compaction.lag.ms"),
-        pub max_decompressed_message_bytes: i32 = |values| values.i32("max.decompressed.message.bytes"),
-        pub max_message_bytes: i32 = |values| values.i32("max.message.bytes"),
-        pub message_timestamp_after_max_ms: i64 = |values| values.i64("message.timestamp.after.max.ms"),
-        pub message_timestamp_before_max_ms: i64 = |values| values.i64("message.timestamp.before.max.ms"),
+        pub local_retention_bytes: i64 = get("local.retention.bytes"),
+        pub local_retention_ms: i64 = get("local.retention.ms"),
+        pub max_compaction_lag_ms: i64 = get("max.compaction.lag.ms"),
+        pub max_decompressed_message_bytes: i32 = i32("max.decompressed.message.bytes"),
+        pub max_message_bytes: i32 = i32("max.message.bytes"),
+        pub message_timestamp_after_max_ms: i64 = get("message.timestamp.after.max.ms"),
+        pub message_timestamp_before_max_ms: i64 = get("message.timestamp.before.max.ms"),
         /// `LogAppendTime` instead of `CreateTime`.
-        pub log_append_time: bool = |values| values.text("message.timestamp.type") == "LogAppendTime",
-        pub min_cleanable_dirty_ratio: f64 = |values| values.f64("min.cleanable.dirty.ratio"),
-        pub min_compaction_lag_ms: i64 = |values| values.i64("min.compaction.lag.ms"),
-        pub min_insync_replicas: i32 = |values| values.i32("min.insync.replicas"),
-        pub preallocate: bool = |values| values.boolean("preallocate"),
-        pub remote_backup: bool = |values| values.boolean("vltava.remote.backup.enable"),
-        pub remote_copy_disable: bool = |values| values.boolean("remote.log.copy.disable"),
-        pub remote_delete_on_disable: bool = |values| values.boolean("remote.log.delete.on.disable"),
-        pub remote_recall_on_disable: bool = |values| values.boolean("vltava.remote.recall.on.disable"),
-        pub remote_storage: bool = |values| values.boolean("remote.storage.enable"),
-        pub retention_bytes: i64 = |values| values.i64("retention.bytes"),
-        pub retention_ms: i64 = |values| values.i64("retention.ms"),
-        pub segment_bytes: i32 = |values| values.segment_bytes(),
-        pub segment_index_bytes: i32 = |values| values.i32("segment.index.bytes"),
-        pub segment_jitter_ms: i64 = |values| values.i64("segment.jitter.ms"),
-        pub segment_ms: i64 = |values| values.i64("segment.ms"),
-        pub unclean_leader_election: bool = |values| values.boolean("unclean.leader.election.enable"),
+        pub log_append_time: bool = is_log_append_time(),
+        pub min_cleanable_dirty_ratio: f64 = get("min.cleanable.dirty.ratio"),
+        pub min_compaction_lag_ms: i64 = get("min.compaction.lag.ms"),
+        pub min_insync_replicas: i32 = i32("min.insync.replicas"),
+        pub preallocate: bool = get("preallocate"),
+        pub remote_backup: bool = get("vltava.remote.backup.enable"),
+        pub remote_copy_disable: bool = get("remote.log.copy.disable"),
+        pub remote_delete_on_disable: bool = get("remote.log.delete.on.disable"),
+        pub remote_recall_on_disable: bool = get("vltava.remote.recall.on.disable"),
+        pub remote_storage: bool = get("remote.storage.enable"),
+        pub retention_bytes: i64 = get("retention.bytes"),
+        pub retention_ms: i64 = get("retention.ms"),
+        pub segment_bytes: i32 = segment_bytes(),
+        pub segment_index_bytes: i32 = i32("segment.index.bytes"),
+        pub segment_jitter_ms: i64 = get("segment.jitter.ms"),
+        pub segment_ms: i64 = get("segment.ms"),
+        pub unclean_leader_election: bool = get("unclean.leader.election.enable"),
     }
 }
 
@@ -234,13 +205,36 @@ impl TopicConfig {
     /// Like `effective`, for this config only.
     #[must_use]
     pub fn min_insync_replicas(settings: &Settings, set: &Overrides) -> i32 {
-        Values { settings, set }.i32("min.insync.replicas")
+        Values { settings, set }.i32(setting!(Topic, "min.insync.replicas"))
     }
 
     /// Like `effective`, for this config only.
     #[must_use]
     pub fn unclean_leader_election(settings: &Settings, set: &Overrides) -> bool {
-        Values { settings, set }.boolean("unclean.leader.election.enable")
+        Values { settings, set }.get(setting!(Topic, "unclean.leader.election.enable"))
+    }
+}
+
+impl Settings {
+    /// A setting of the topic with the overrides `set`. It needs no field in `TopicConfig`.
+    #[must_use]
+    pub fn of_topic<T: Type>(&self, set: &Overrides, setting: Setting<T, TOPIC>) -> T {
+        T::read_owned(self.topic_value(set, setting.name).as_ref())
+    }
+
+    fn topic_value(&self, set: &Overrides, name: &str) -> Option<Value> {
+        let definition = || find(ResourceKind::Topic, name).expect("`setting!` has found it");
+        // An invalid value, stored by another release, counts as unset.
+        if let Some(value) = set.get(name).and_then(|text| definition().parse(text).ok()) {
+            return Some(value);
+        }
+        match synonyms(name) {
+            [] => definition().parse(definition().default()?).ok(),
+            beside => beside.iter().find_map(|beside| match self.effective[beside.index].clone()? {
+                Value::Integer(value) => Some(Value::Integer(beside.convert(value))),
+                value => Some(value),
+            }),
+        }
     }
 }
 
@@ -250,63 +244,36 @@ struct Values<'a> {
 }
 
 impl Values<'_> {
-    fn optional(&self, name: &str) -> Option<Value> {
-        let definition = || find(ResourceKind::Topic, name).expect("the names above are in the registry");
-        // An invalid value, stored by another release, counts as unset.
-        if let Some(value) = self.set.get(name).and_then(|text| definition().parse(text).ok()) {
-            return Some(value);
-        }
-        match synonyms(name) {
-            [] => definition().parse(definition().default()?).ok(),
-            beside => beside.iter().find_map(|beside| match self.settings.optional(beside.name)?.clone() {
-                Value::Integer(value) => Some(Value::Integer(beside.convert(value))),
-                value => Some(value),
-            }),
-        }
+    fn get<T: Type>(&self, setting: Setting<T, TOPIC>) -> T {
+        self.settings.of_topic(self.set, setting)
     }
 
-    fn value(&self, name: &str) -> Value {
-        self.optional(name).unwrap_or_else(|| panic!("{name} may be unset"))
-    }
-
-    fn i64(&self, name: &str) -> i64 {
-        *self.value(name).integer(name)
-    }
-
-    fn i32(&self, name: &str) -> i32 {
-        i32::try_from(self.i64(name)).expect("it is called only for INT settings")
-    }
-
-    fn f64(&self, name: &str) -> f64 {
-        *self.value(name).real(name)
-    }
-
-    fn boolean(&self, name: &str) -> bool {
-        self.optional(name) == Some(Value::Boolean(true))
-    }
-
-    fn text(&self, name: &str) -> Text {
-        self.value(name).text(name).clone()
+    fn i32(&self, setting: Setting<i64, TOPIC>) -> i32 {
+        i32::try_from(self.get(setting)).expect("it is called only for INT settings")
     }
 
     fn cleanup_policy(&self) -> CleanupPolicy {
-        let policy = self.value("cleanup.policy");
-        let has = |word: &str| policy.list("cleanup.policy").iter().any(|known| *known == *word);
+        let policy = self.get(setting!(Topic, "cleanup.policy"));
+        let has = |word: &str| policy.iter().any(|known| *known == *word);
         CleanupPolicy { delete: has("delete"), compact: has("compact") }
     }
 
+    fn is_log_append_time(&self) -> bool {
+        self.get(setting!(Topic, "message.timestamp.type")).is_some_and(|kind| kind == "LogAppendTime")
+    }
+
     fn segment_bytes(&self) -> i32 {
-        let internal = self.optional("internal.segment.bytes").is_some();
-        self.i32(if internal { "internal.segment.bytes" } else { "segment.bytes" })
+        let internal = self.get(setting!(Topic, "internal.segment.bytes")).and_then(|bytes| i32::try_from(bytes).ok());
+        internal.unwrap_or_else(|| self.i32(setting!(Topic, "segment.bytes")))
     }
 
     fn compression(&self) -> Compression {
-        match self.text("compression.type").as_str() {
+        match self.get(setting!(Topic, "compression.type")).unwrap_or_default().as_str() {
             "uncompressed" => Compression::Uncompressed,
-            "gzip" => Compression::Gzip { level: self.i32("compression.gzip.level") },
+            "gzip" => Compression::Gzip { level: self.i32(setting!(Topic, "compression.gzip.level")) },
             "snappy" => Compression::Snappy,
-            "lz4" => Compression::Lz4 { level: self.i32("compression.lz4.level") },
-            "zstd" => Compression::Zstd { level: self.i32("compression.zstd.level") },
+            "lz4" => Compression::Lz4 { level: self.i32(setting!(Topic, "compression.lz4.level")) },
+            "zstd" => Compression::Zstd { level: self.i32(setting!(Topic, "compression.zstd.level")) },
             _ => Compression::Producer,
         }
     }

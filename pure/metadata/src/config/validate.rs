@@ -3,7 +3,7 @@
 use super::definition::{Definition, UpdateMode, split};
 use super::{Overrides, Resource, ResourceKind, Settings, TopicConfig, group, listener, nearest, topic};
 use crate::api_error::refuse;
-use crate::{GroupProtocol, Refused, remote_storage, schema_validation};
+use crate::{Refused, remote_storage, schema_validation};
 use types::{ErrorCode, Text};
 
 /// An IncrementalAlterConfigs operation on one config.
@@ -117,7 +117,7 @@ fn validate_broker(settings: &Settings, resource: &Resource, values: &Overrides)
         }
     }
     // A dedicated controller lacks the brokers' static settings. The node that receives a change of the defaults checks it.
-    let is_broker = !matches!(settings.list("process.roles"), [role] if *role == "controller");
+    let is_broker = !matches!(settings.get(setting!("process.roles")), [role] if *role == "controller");
     let is_known = resource.name.is_empty() && is_broker || resource.name.parse() == Ok(settings.node_id().0);
     if is_known { check_consistency(settings, resource, values) } else { Ok(()) }
 }
@@ -144,21 +144,20 @@ fn validate_group(settings: &Settings, values: &Overrides) -> Result<(), Refused
     for (name, value) in values {
         let Ok(value) = value.parse::<i64>() else { continue };
         for (which, allows) in [("min", i64::le as fn(&i64, &i64) -> bool), ("max", i64::ge)] {
-            if let Some(limit) = group::bound(name, which).filter(|limit| !allows(&settings.i64(limit), &value)) {
-                return refuse!(INVALID_CONFIG, "{name} is {value}, but {limit} is {}", settings.i64(limit));
+            if let Some(limit) = group::bound(name, which).filter(|limit| !allows(&settings.get(*limit), &value)) {
+                return refuse!(INVALID_CONFIG, "{name} is {value}, but {limit} is {}", settings.get(limit));
             }
         }
     }
     if values.get("errors.deadletterqueue.topic.name").is_some_and(|topic| topic.starts_with("__")) {
         return refuse!(INVALID_CONFIG, "errors.deadletterqueue.topic.name: DLQ topic name must not start with '__'");
     }
-    for protocol in GroupProtocol::ALL.map(GroupProtocol::name) {
-        let [session, heartbeat] =
-            ["session.timeout.ms", "heartbeat.interval.ms"].map(|name| format!("{protocol}.{name}"));
-        let effective = |name: &str| {
-            values.get(name).and_then(|own| own.parse().ok()).unwrap_or_else(|| settings.i64(&format!("group.{name}")))
-        };
-        if effective(&session) <= effective(&heartbeat) {
+    for (heartbeat, session) in super::consistency::HEARTBEATS {
+        let [(heartbeat, heartbeat_ms), (session, session_ms)] = [heartbeat, session].map(|setting| {
+            let name = setting.name.trim_start_matches("group.");
+            (name, values.get(name).and_then(|own| own.parse().ok()).unwrap_or_else(|| settings.get(setting)))
+        });
+        if session_ms <= heartbeat_ms {
             return refuse!(INVALID_CONFIG, "{session} must be greater than {heartbeat}");
         }
     }

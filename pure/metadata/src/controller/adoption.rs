@@ -20,7 +20,7 @@ pub(super) fn check_cluster(image: &Image, settings: &Settings, kafka: Option<Ka
     if !remote_storage::is_configured(settings) || !image.has_used_bucket() {
         return refuse!(INVALID_CONFIG, "{REMOTE_TOPIC_ID} needs a bucket that is in use. Set {URL} on every node.");
     }
-    if settings.boolean(READ_ONLY) || image.borrows_bucket() {
+    if settings.get(setting!(READ_ONLY)) || image.borrows_bucket() {
         return refuse!(INVALID_CONFIG, "Cannot set {REMOTE_TOPIC_ID}: the bucket is read-only for this cluster.");
     }
     if kafka.is_some() || !image.allows_remote_storage() {

@@ -58,7 +58,7 @@ fn decide<'a>(
     repeated: &Repeated,
     requested: &TopicName,
 ) -> Result<&'a Arc<Topic>, Refused> {
-    if !settings.boolean("delete.topic.enable") {
+    if !settings.get(setting!("delete.topic.enable")) {
         return refuse!(TOPIC_DELETION_DISABLED, "Topic deletion is disabled: delete.topic.enable is false.");
     }
     let is_ambiguous = requested.name.is_some() != requested.id.is_zero();

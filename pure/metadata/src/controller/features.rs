@@ -36,7 +36,7 @@ pub const SUPPORTED_FEATURES: &[(&str, i16, i16)] = &[
 /// The features that a new cluster enables, with their levels. They are those of Kafka 4.3, so that it can run the cluster.
 pub(super) fn initial(settings: &Settings) -> impl Iterator<Item = (&'static str, i16)> {
     let configured = |name: &str| {
-        let mut entries = settings.list("vltava.initial.features").iter().rev();
+        let mut entries = settings.get(setting!("vltava.initial.features")).iter().rev();
         entries.find_map(|entry| entry.strip_prefix(name)?.strip_prefix('=')?.parse::<i16>().ok())
     };
     let metadata_version = configured(METADATA_VERSION).unwrap_or(upgrade::INITIAL_METADATA_VERSION);

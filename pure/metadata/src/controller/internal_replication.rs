@@ -3,7 +3,7 @@
 //! A factor that the operator chose, by creating or reassigning the topic, is recorded in `cluster_state` and left alone.
 
 use super::Reassignment;
-use crate::config::Settings;
+use crate::config::{Setting, Settings};
 use crate::names::{CONSUMER_OFFSETS, SHARE_GROUP_STATE, TRANSACTION_STATE};
 use crate::placement::takes_replicas;
 use crate::{Broker, Image, Record, Topic, cluster_state};
@@ -11,10 +11,10 @@ use std::collections::BTreeMap;
 use types::{NodeId, PartitionIndex, TopicId};
 
 /// Internal topics, and the settings that hold their replication factors.
-const TOPICS: [(&str, &str); 3] = [
-    (CONSUMER_OFFSETS, "offsets.topic.replication.factor"),
-    (TRANSACTION_STATE, "transaction.state.log.replication.factor"),
-    (SHARE_GROUP_STATE, "share.coordinator.state.topic.replication.factor"),
+const TOPICS: [(&str, Setting<i64>); 3] = [
+    (CONSUMER_OFFSETS, setting!("offsets.topic.replication.factor")),
+    (TRANSACTION_STATE, setting!("transaction.state.log.replication.factor")),
+    (SHARE_GROUP_STATE, setting!("share.coordinator.state.topic.replication.factor")),
 ];
 
 /// With two replicas and `min.insync.replicas=2` the loss of either broker stops writes, so a third broker is awaited.
@@ -27,7 +27,7 @@ pub(super) fn plan(image: &Image, settings: &Settings) -> Vec<Reassignment> {
     for (name, setting) in TOPICS {
         let Some(topic) = image.topic_by_name(name) else { continue };
         // The default of a controller-only node says nothing about what the brokers were configured with.
-        let is_known = settings.is_set(setting) || image.broker(settings.node_id()).is_some();
+        let is_known = settings.has(setting) || image.broker(settings.node_id()).is_some();
         let wanted = configured(settings, setting);
         if is_known && brokers.len() >= wanted.min(FAULT_TOLERANT) && chosen(image, topic.id).is_none() {
             planned.extend(raise(image, topic, &brokers, wanted.min(brokers.len())));
@@ -70,14 +70,14 @@ pub(super) fn on_create(
     factor: usize,
 ) -> Option<Record> {
     let (_, setting) = TOPICS.iter().find(|(internal, _)| *internal == name)?;
-    (factor < configured(settings, setting).min(image.alive_brokers().count())).then(|| choice(id, factor))
+    (factor < configured(settings, *setting).min(image.alive_brokers().count())).then(|| choice(id, factor))
 }
 
 /// Records the operator's choice if a reassignment, or its cancellation, changes the replication factor.
 pub(super) fn on_reassign(before: &Image, after: &Image) -> Vec<Record> {
     let factors =
         |topic: &Topic| -> Vec<usize> { topic.partitions.iter().map(|it| it.target_replicas().count()).collect() };
-    let changed = |(name, _): &(&str, &str)| {
+    let changed = |(name, _): &(&str, Setting<i64>)| {
         let (old, new) = (before.topic_by_name(name)?, after.topic_by_name(name)?);
         let (_, factor) = factors(old).into_iter().zip(factors(new)).find(|(old, new)| old != new)?;
         Some(choice(new.id, factor))
@@ -93,8 +93,8 @@ pub(super) fn on_unregister(image: &Image) -> impl Iterator<Item = Record> {
     forced.map(|topic| cluster_state::record(&key(topic.id), None))
 }
 
-fn configured(settings: &Settings, setting: &str) -> usize {
-    usize::try_from(settings.i64(setting)).unwrap_or(1)
+fn configured(settings: &Settings, setting: Setting<i64>) -> usize {
+    usize::try_from(settings.get(setting)).unwrap_or(1)
 }
 
 fn chosen(image: &Image, topic: TopicId) -> Option<usize> {

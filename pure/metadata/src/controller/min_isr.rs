@@ -31,7 +31,7 @@ pub(super) fn unify(image: &Image, settings: &Settings) -> Vec<Record> {
         return Vec::new();
     }
     let number = |value: &Text| value.parse::<i64>().ok();
-    let base = known.and_then(number).unwrap_or_else(|| settings.i64(MINIMUM));
+    let base = known.and_then(number).unwrap_or_else(|| settings.get(setting!(MINIMUM)));
     let strictest = own.iter().filter_map(|(_, set)| number(&set[MINIMUM])).fold(base, i64::max);
     let name = Text::from_static(MINIMUM);
     let value = Text::from(strictest.to_string());

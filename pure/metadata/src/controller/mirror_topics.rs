@@ -103,14 +103,14 @@ impl Sync<'_> {
 
     fn new_topic(&self, source: &SourceTopic) -> NewTopic {
         let brokers = i16::try_from(self.image.brokers().count()).unwrap_or(i16::MAX);
-        let default = i16::try_from(self.settings.i64("default.replication.factor")).unwrap_or(i16::MAX);
+        let default = i16::try_from(self.settings.get(setting!("default.replication.factor"))).unwrap_or(i16::MAX);
         let replication_factor =
             self.link.spec.replication_factor.unwrap_or(source.replication_factor.min(brokers).max(default));
         let mut configs = self.controlled(source);
         // With fewer replicas than in the source, one must still be able to fail.
         let affordable = i64::from(replication_factor) - i64::from(replication_factor < source.replication_factor);
         let minimum = source.configs.get(MINIMUM).and_then(|it| it.parse().ok()).unwrap_or(1).min(affordable);
-        if minimum > self.settings.i64(MINIMUM) {
+        if minimum > self.settings.get(setting!(MINIMUM)) {
             configs.entry(MINIMUM.into()).or_insert(minimum.to_string().into());
         }
         let configs = configs.into_iter().map(|(name, value)| (name, Some(value))).collect();

@@ -2,7 +2,7 @@
 
 use super::{CreatedTopic, NewTopic, adoption, config_changes, internal_replication, repeated};
 use crate::api_error::refuse;
-use crate::config::{Overrides, REMOTE_TOPIC_ID, Resource, Settings, replace, topic_entries};
+use crate::config::{Overrides, REMOTE_TOPIC_ID, Resource, Setting, Settings, replace, topic_entries};
 use crate::footprint::Room;
 use crate::generated::{Record, TopicRecord};
 use crate::image::{Image, Partition};
@@ -56,18 +56,18 @@ pub fn auto(image: &Image, settings: &Settings, name: &Text, voters: usize) -> N
     let defaults = NewTopic { name: name.clone(), partitions: -1, replication_factor: -1, ..NewTopic::default() };
     let Some(spec) = internal(settings, name) else {
         // As in Kafka, what is set on the requesting broker overrides the controller's defaults.
-        let explicit = |name: &str| if settings.is_set(name) { settings.i64(name) } else { -1 };
+        let explicit = |setting: Setting<i64>| if settings.has(setting) { settings.get(setting) } else { -1 };
         return NewTopic {
-            partitions: i32::try_from(explicit("num.partitions")).expect("an INT configuration"),
-            replication_factor: i16::try_from(explicit("default.replication.factor")).unwrap_or(i16::MAX),
+            partitions: i32::try_from(explicit(setting!("num.partitions"))).expect("an INT configuration"),
+            replication_factor: i16::try_from(explicit(setting!("default.replication.factor"))).unwrap_or(i16::MAX),
             ..defaults
         };
     };
     types::mark!("internal-topic-beside-fenced-broker", image.brokers().any(|broker| broker.fenced));
     let brokers = i64::try_from(image.brokers().count().max(voters)).unwrap_or(i64::MAX).max(1);
-    let replicas = settings.i64(spec.replication_factor).min(brokers);
+    let replicas = settings.get(spec.replication_factor).min(brokers);
     NewTopic {
-        partitions: i32::try_from(settings.i64(spec.partitions)).expect("an INT configuration"),
+        partitions: i32::try_from(settings.get(spec.partitions)).expect("an INT configuration"),
         replication_factor: i16::try_from(replicas).expect("a SHORT configuration"),
         configs: spec.configs.into_iter().map(|(name, value)| (Text::from_static(name), Some(value))).collect(),
         ..defaults
@@ -76,17 +76,16 @@ pub fn auto(image: &Image, settings: &Settings, name: &Text, voters: usize) -> N
 
 /// The specification of an internal topic.
 struct Internal {
-    /// Names of settings.
-    partitions: &'static str,
-    replication_factor: &'static str,
+    partitions: Setting<i64>,
+    replication_factor: Setting<i64>,
     configs: Vec<(&'static str, Text)>,
 }
 
 fn internal(settings: &Settings, name: &Text) -> Option<Internal> {
     // Kafka allows smaller segments here than for other topics; our own must pass the same validation.
-    let segment_bytes = |name: &str| Text::from(settings.i64(name).max(1 << 20).to_string());
-    let codec = |name: &str| {
-        Text::from_static(match settings.i64(name) {
+    let segment_bytes = |setting: Setting<i64>| Text::from(settings.get(setting).max(1 << 20).to_string());
+    let codec = |setting: Setting<i64>| {
+        Text::from_static(match settings.get(setting) {
             1 => "gzip",
             2 => "snappy",
             3 => "lz4",
@@ -96,38 +95,44 @@ fn internal(settings: &Settings, name: &Text) -> Option<Internal> {
     };
     if *name == names::CONSUMER_OFFSETS {
         return Some(Internal {
-            partitions: "offsets.topic.num.partitions",
-            replication_factor: "offsets.topic.replication.factor",
+            partitions: setting!("offsets.topic.num.partitions"),
+            replication_factor: setting!("offsets.topic.replication.factor"),
             configs: vec![
                 ("cleanup.policy", Text::from_static("compact")),
-                ("compression.type", codec("offsets.topic.compression.codec")),
-                ("segment.bytes", segment_bytes("offsets.topic.segment.bytes")),
+                ("compression.type", codec(setting!("offsets.topic.compression.codec"))),
+                ("segment.bytes", segment_bytes(setting!("offsets.topic.segment.bytes"))),
             ],
         });
     }
     if *name == names::TRANSACTION_STATE {
         return Some(Internal {
-            partitions: "transaction.state.log.num.partitions",
-            replication_factor: "transaction.state.log.replication.factor",
+            partitions: setting!("transaction.state.log.num.partitions"),
+            replication_factor: setting!("transaction.state.log.replication.factor"),
             configs: vec![
                 ("cleanup.policy", Text::from_static("compact")),
                 ("compression.type", Text::from_static("uncompressed")),
-                ("segment.bytes", segment_bytes("transaction.state.log.segment.bytes")),
+                ("segment.bytes", segment_bytes(setting!("transaction.state.log.segment.bytes"))),
                 ("unclean.leader.election.enable", Text::from_static("false")),
-                ("min.insync.replicas", Text::from(settings.i64("transaction.state.log.min.isr").to_string())),
+                (
+                    "min.insync.replicas",
+                    Text::from(settings.get(setting!("transaction.state.log.min.isr")).to_string()),
+                ),
             ],
         });
     }
     if *name == names::SHARE_GROUP_STATE {
         // Not compacted: the share coordinator deletes the records that its snapshots supersede.
         return Some(Internal {
-            partitions: "share.coordinator.state.topic.num.partitions",
-            replication_factor: "share.coordinator.state.topic.replication.factor",
+            partitions: setting!("share.coordinator.state.topic.num.partitions"),
+            replication_factor: setting!("share.coordinator.state.topic.replication.factor"),
             configs: vec![
                 ("cleanup.policy", Text::from_static("delete")),
-                ("compression.type", codec("share.coordinator.state.topic.compression.codec")),
-                ("segment.bytes", segment_bytes("share.coordinator.state.topic.segment.bytes")),
-                ("min.insync.replicas", Text::from(settings.i64("share.coordinator.state.topic.min.isr").to_string())),
+                ("compression.type", codec(setting!("share.coordinator.state.topic.compression.codec"))),
+                ("segment.bytes", segment_bytes(setting!("share.coordinator.state.topic.segment.bytes"))),
+                (
+                    "min.insync.replicas",
+                    Text::from(settings.get(setting!("share.coordinator.state.topic.min.isr")).to_string()),
+                ),
                 ("retention.ms", Text::from_static("-1")),
                 // A broker-wide size limit would delete state that is in use.
                 ("retention.bytes", Text::from_static("-1")),
@@ -267,7 +272,7 @@ impl Batch<'_> {
         rng: &mut Rng,
     ) -> Result<Vec<Partition>, Refused> {
         let replication_factor = match topic.replication_factor {
-            -1 => i16::try_from(self.settings.i64("default.replication.factor")).unwrap_or(i16::MAX),
+            -1 => i16::try_from(self.settings.get(setting!("default.replication.factor"))).unwrap_or(i16::MAX),
             given if given > 0 => given,
             _ => {
                 let message = "The replication factor must be positive, or -1 for the default.";
@@ -275,7 +280,7 @@ impl Batch<'_> {
             }
         };
         let count = match topic.partitions {
-            -1 => i32::try_from(self.settings.i64("num.partitions")).expect("an INT configuration"),
+            -1 => i32::try_from(self.settings.get(setting!("num.partitions"))).expect("an INT configuration"),
             given if given > 0 => given,
             _ => {
                 return refuse!(INVALID_PARTITIONS, "The partition count must be positive, or -1 for the default.");

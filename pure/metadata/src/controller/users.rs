@@ -87,12 +87,12 @@ fn validate(image: &Image, change: &PasswordChange) -> Result<(), Refused> {
 
 /// The credentials that a new cluster starts with. The server has validated the setting and replaced its passwords with keys.
 pub(super) fn initial(settings: &Settings) -> Vec<Record> {
-    configured(settings, "vltava.initial.scram.users").map(Record::UserScramCredential).collect()
+    configured(settings.get(setting!("vltava.initial.scram.users"))).map(Record::UserScramCredential).collect()
 }
 
 /// The credentials in `vltava.security.initial.admin`.
 pub(super) fn admin_credentials(settings: &Settings) -> Vec<UserScramCredentialRecord> {
-    configured(settings, "vltava.security.initial.admin").collect()
+    configured(settings.get(setting!("vltava.security.initial.admin"))).collect()
 }
 
 /// Creates the administrator unless the user exists. A marker keeps it from being created again after its removal.
@@ -111,7 +111,7 @@ pub(super) fn initial_admin(image: &Image, credentials: &[UserScramCredentialRec
     records
 }
 
-fn configured(settings: &Settings, setting: &str) -> impl Iterator<Item = UserScramCredentialRecord> {
+fn configured(entries: Option<&Text>) -> impl Iterator<Item = UserScramCredentialRecord> {
     let credential = |entry: &str| {
         let (mechanism, fields) = entry.strip_suffix(']')?.split_once("=[")?;
         let field = |name: &str| fields.split(',').find_map(|field| field.strip_prefix(name)?.strip_prefix('='));
@@ -126,7 +126,7 @@ fn configured(settings: &Settings, setting: &str) -> impl Iterator<Item = UserSc
             ..Default::default()
         })
     };
-    let entries = settings.text(setting).map_or("", |text| text.as_str());
+    let entries = entries.map_or("", |text| text.as_str());
     entries.split(';').filter_map(credential)
 }
 

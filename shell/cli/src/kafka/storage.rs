@@ -15,6 +15,7 @@
 
 use super::releases::{self, LATEST, METADATA_VERSION, default_levels, feature_level, metadata_version, release_level};
 use server::config::{BOOTSTRAP_FILE, Config, Options, StorageConfig, hash_scram_users, stands_for_variables};
+use server::setting;
 use server::{MetaProperties, read_meta_properties};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
@@ -231,7 +232,7 @@ fn initial_voters(given: &Arguments, config: &StorageConfig) -> Result<BTreeMap<
     let variable = std::env::var("KAFKA_CONTROLLER_QUORUM_VOTERS").ok().filter(|_| has_variables);
     let voters = given.properties_file("config")?.remove(VOTERS).or(variable);
     let is_static = voters.is_some_and(|voters| !voters.trim().is_empty());
-    let is_controller = config.settings.list("process.roles").iter().any(|role| *role == "controller");
+    let is_controller = config.settings.get(setting!("process.roles")).iter().any(|role| *role == "controller");
     match given.among(QUORUM_OPTIONS).next() {
         None if is_controller && !is_static => Err(given
             .usage(format!("without {VOTERS}, give --standalone, --initial-controllers or --no-initial-controllers"))),
@@ -265,8 +266,9 @@ fn dynamic_voter(entry: &str) -> Option<(i32, String)> {
 }
 
 fn controller_address(config: &StorageConfig) -> Option<String> {
-    let name = config.settings.list("controller.listener.names").first()?;
-    let entries = ["advertised.listeners", "listeners"].into_iter().flat_map(|setting| config.settings.list(setting));
+    let name = config.settings.get(setting!("controller.listener.names")).first()?;
+    let entries =
+        [setting!("advertised.listeners"), setting!("listeners")].into_iter().flat_map(|it| config.settings.get(it));
     let (_, address) =
         entries.filter_map(|entry| entry.split_once("://")).find(|(known, _)| known.eq_ignore_ascii_case(name))?;
     let (host, port) = address.rsplit_once(':')?;

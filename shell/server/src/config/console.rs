@@ -61,7 +61,7 @@ impl ConsoleListener {
 
 /// The names under which browsers may reach this node.
 pub(super) fn browser_hosts(settings: &Settings, listeners: &[Listener]) -> Vec<String> {
-    let mut hosts: Vec<String> = settings.list(HOSTS).iter().map(ToString::to_string).collect();
+    let mut hosts: Vec<String> = settings.get(setting!(HOSTS)).iter().map(ToString::to_string).collect();
     hosts.extend(listeners.iter().map(|listener| listener.address.host.clone()));
     hosts.extend(advertised(settings).map(|(_, address)| address.host));
     hosts.retain(|host| !host.is_empty());
@@ -76,13 +76,13 @@ pub(super) fn read(
     is_controller_alone: bool,
 ) -> Result<Option<Console>, String> {
     // The schema registry uses these hosts too.
-    let configured = settings.list(HOSTS);
+    let configured = settings.get(setting!(HOSTS));
     if let Some(host) =
         configured.iter().find(|host| !host.bytes().all(|byte| byte.is_ascii_alphanumeric() || b".-_".contains(&byte)))
     {
         return Err(format!("{HOSTS}: `{host}` is not a host name; omit the scheme, the port and wildcards"));
     }
-    let mode = settings.text("vltava.console.mode").map_or("off", |mode| mode.as_str());
+    let mode = settings.get(setting!("vltava.console.mode")).map_or("off", |mode| mode.as_str());
     if mode == "off" {
         return Ok(None);
     }
@@ -91,7 +91,7 @@ pub(super) fn read(
         true => Err("this node is a dedicated controller: open the console of a broker".to_owned()),
         false => {
             let usable = |index| usable(settings, own, listeners, index);
-            match settings.text(LISTENER).map(|name| normal(name)) {
+            match settings.get(setting!(LISTENER)).map(|name| normal(name)) {
                 Some(name) => {
                     let index = listeners.iter().position(|listener| listener.name == name);
                     let index =
@@ -106,16 +106,16 @@ pub(super) fn read(
             }
         }
     };
-    let proxies = settings.list("vltava.console.proxies").iter().map(|text| {
+    let proxies = settings.get(setting!("vltava.console.proxies")).iter().map(|text| {
         Cidr::parse_or_address(text)
             .ok_or_else(|| format!("vltava.console.proxies: `{text}` is not an IP address or a CIDR range"))
     });
     Ok(Some(Console {
         proxies: proxies.collect::<Result<_, _>>()?,
         is_read_only: mode == "read-only",
-        allow_insecure: settings.boolean("vltava.console.allow.insecure"),
+        allow_insecure: settings.get(setting!("vltava.console.allow.insecure")),
         hosts,
-        session_lifetime: Duration::from_millis(settings.i64("vltava.console.session.ms").unsigned_abs()),
+        session_lifetime: Duration::from_millis(settings.get(setting!("vltava.console.session.ms")).unsigned_abs()),
         listener,
     }))
 }
@@ -178,6 +178,6 @@ fn client_auth(values: &ListenerSettings<'_>, listener: &Listener) -> String {
 }
 
 pub(super) fn advertised(settings: &Settings) -> impl Iterator<Item = (String, super::Address)> {
-    let entries = settings.list("advertised.listeners").iter().filter_map(|entry| parse_listener(entry).ok());
+    let entries = settings.get(setting!("advertised.listeners")).iter().filter_map(|entry| parse_listener(entry).ok());
     entries.map(|(name, address)| (normal(&name), address))
 }

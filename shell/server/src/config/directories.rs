@@ -18,7 +18,7 @@ pub fn data_dirs(settings: &Settings, environment: &[(String, String)]) -> Resul
     let mut directories = configured(settings)
         .or_else(|| default().map(|only| vec![only]))
         .ok_or("no default data directory: HOME is not set to an absolute path; pass --data-dir")?;
-    let metadata = settings.text("metadata.log.dir").filter(|path| !path.is_empty());
+    let metadata = settings.get(setting!("metadata.log.dir")).filter(|path| !path.is_empty());
     let apart = metadata.map(|path| PathBuf::from(path.as_str())).filter(|path| !directories.contains(path));
     let is_apart = apart.is_some();
     directories.splice(0..0, apart);
@@ -26,7 +26,9 @@ pub fn data_dirs(settings: &Settings, environment: &[(String, String)]) -> Resul
 }
 
 fn configured(settings: &Settings) -> Option<Vec<PathBuf>> {
-    let set = [settings.list("log.dirs"), settings.list("log.dir")].into_iter().find(|list| !list.is_empty())?;
+    let set = [settings.get(setting!("log.dirs")), settings.get(setting!("log.dir"))]
+        .into_iter()
+        .find(|list| !list.is_empty())?;
     Some(set.iter().map(|path| PathBuf::from(path.as_str())).collect())
 }
 

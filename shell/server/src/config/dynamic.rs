@@ -143,7 +143,9 @@ impl DynamicSecurity {
 impl ListenerValidator for DynamicSecurity {
     fn validate(&self, settings: &Settings) -> Result<(), String> {
         // A client must not choose which files and variables the broker reads.
-        if let Some(name) = settings.list("config.providers").iter().find(|name| !self.providers.declares(name)) {
+        if let Some(name) =
+            settings.get(setting!("config.providers")).iter().find(|name| !self.providers.declares(name))
+        {
             return Err(format!("config provider {name} must be declared in the broker's configuration file"));
         }
         let current = self.current();
@@ -170,8 +172,8 @@ impl ListenerValidator for DynamicSecurity {
 
 /// Reads the connection limits. Blocks on DNS if an override has a host name.
 pub fn limits(settings: &Settings) -> Result<ConnectionLimits, String> {
-    let name = "max.connections.per.ip.overrides";
-    let pairs = settings.text(name).map_or("", |text| text.as_str()).split(',').map(str::trim);
+    let name = setting!("max.connections.per.ip.overrides");
+    let pairs = settings.get(name).map_or("", |text| text.as_str()).split(',').map(str::trim);
     let mut overrides = Vec::new();
     for pair in pairs.filter(|pair| !pair.is_empty()) {
         let invalid = || format!("{name}: `{pair}` is not ADDRESS:COUNT");
@@ -182,8 +184,8 @@ pub fn limits(settings: &Settings) -> Result<ConnectionLimits, String> {
         overrides.extend(addresses.map(|address| (address.ip().to_canonical(), count)));
     }
     Ok(ConnectionLimits {
-        total: bytes(settings, "max.connections").unwrap_or(usize::MAX),
-        per_ip: bytes(settings, "max.connections.per.ip").unwrap_or(usize::MAX),
+        total: bytes(settings, setting!("max.connections")).unwrap_or(usize::MAX),
+        per_ip: bytes(settings, setting!("max.connections.per.ip")).unwrap_or(usize::MAX),
         overrides,
         per_listener: settings.listener_limits("max.connections").into_iter().collect(),
         rates: settings.listener_limits("max.connection.creation.rate").into_iter().collect(),

@@ -97,11 +97,11 @@ pub fn check_login_class(settings: &ListenerSettings<'_>, mechanism: SaslMechani
 
 /// Whether ACLs are enforced.
 pub fn has_authorizer(settings: &Settings) -> bool {
-    settings.text("authorizer.class.name").is_some_and(|class| !class.is_empty())
+    settings.get(setting!("authorizer.class.name")).is_some_and(|class| !class.is_empty())
 }
 
 pub fn has_secured_listener(settings: &Settings) -> bool {
-    let names = settings.list("listeners").iter().filter_map(|entry| parse_listener(entry).ok());
+    let names = settings.get(setting!("listeners")).iter().filter_map(|entry| parse_listener(entry).ok());
     names
         .filter_map(|(name, _)| mapped(settings, &normal(&name)))
         .any(|protocol| protocol != SecurityProtocol::Plaintext)
@@ -113,9 +113,9 @@ pub fn check_prefix(settings: &Settings, listeners: &[&Listener], setting: &str)
     let Some((name, rest)) = split_listener(setting) else { return Ok(None) };
     let name = normal(name);
     let own: Vec<&str> = listeners.iter().map(|listener| listener.name.as_str()).collect();
-    let is_controller = settings.list("controller.listener.names").iter().any(|known| normal(known) == name);
-    let is_https =
-        name == "HTTP" && settings.text("vltava.http.listen").is_some_and(|address| address.starts_with(super::HTTPS));
+    let is_controller = settings.get(setting!("controller.listener.names")).iter().any(|known| normal(known) == name);
+    let is_https = name == "HTTP"
+        && settings.get(setting!("vltava.http.listen")).is_some_and(|address| address.starts_with(super::HTTPS));
     if rest.starts_with("max.connections.per.ip") || is_https && rest.starts_with("max.connection") {
         return Ok(Some(format!("{setting} has no effect: set {rest} for the whole broker")));
     }
@@ -124,7 +124,7 @@ pub fn check_prefix(settings: &Settings, listeners: &[&Listener], setting: &str)
     }
     let problem = format!("{setting} is for listener {name}, but this node has only {}", own.join(", "));
     let must_match = rest == "ssl.client.auth" && !super::quorum::is_controller_alone(settings);
-    if !must_match && settings.is_set(MAP) && mapped(settings, &name).is_some() {
+    if !must_match && settings.has(setting!(MAP)) && mapped(settings, &name).is_some() {
         Ok(Some(problem))
     } else {
         Err(problem)
@@ -144,8 +144,11 @@ pub fn assign_policies(
     if !listeners.iter().chain(peer.as_deref()).any(is_secured) {
         return;
     }
-    let super_users =
-        settings.text("super.users").map_or("", |users| users.as_str()).split(';').map(|user| Text::from(user.trim()));
+    let super_users = settings
+        .get(setting!("super.users"))
+        .map_or("", |users| users.as_str())
+        .split(';')
+        .map(|user| Text::from(user.trim()));
     let users = security.badges.values().map(|badge| Text::from(format!("User:{}", badge.username)));
     let nodes: Vec<Text> = users.chain(super_users).collect();
     let shared = between_brokers(settings, listeners).filter(|listener| !listener.protocol.is_sasl());
@@ -156,7 +159,7 @@ pub fn assign_policies(
     });
     let shared = shared.map(|listener| listener.name.clone());
     let is_controller =
-        |name: &str| settings.list("controller.listener.names").iter().any(|known| normal(known) == name);
+        |name: &str| settings.get(setting!("controller.listener.names")).iter().any(|known| normal(known) == name);
     let voters = super::quorum::voters(settings).unwrap_or_default();
     let voter_port = voters.iter().find(|(id, _)| *id == settings.node_id().0).map(|(_, address)| address.port);
     let all = listeners.iter_mut().map(|listener| (listener, false)).chain(peer.map(|peer| (peer, true)));
@@ -164,7 +167,7 @@ pub fn assign_policies(
         let name = listener.name.as_str();
         let is_shared = shared.as_deref() == Some(name)
             || voter_port == Some(listener.address.port) && !listener.protocol.is_sasl();
-        let is_open = is_peer || is_controller(name) || is_shared || settings.boolean(OPTIONAL);
+        let is_open = is_peer || is_controller(name) || is_shared || settings.get(setting!(OPTIONAL));
         let overrides = is_secured(listener).then(|| settings.dynamic_security(Some(name)));
         let policy = ListenerPolicy { name: name.into(), overrides, nodes: (!is_open).then(|| nodes.clone()) };
         listener.door.policy = Some(Arc::new(policy));

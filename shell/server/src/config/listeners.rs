@@ -4,6 +4,7 @@
 use super::address::parse_listener;
 use super::quorum::is_controller_alone;
 use broker::config::Settings;
+use broker::types::Text;
 
 const PROTOCOLS: &[&str] = &["PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL"];
 const ADVERTISED: &str = "advertised.listeners";
@@ -14,17 +15,17 @@ pub fn normal(name: &str) -> String {
 }
 
 /// The name, host and port of each valid entry of a setting. Malformed entries are reported where they are used.
-fn entries(settings: &Settings, name: &str) -> Vec<(String, String, u16)> {
-    let parsed = settings.list(name).iter().filter_map(|entry| parse_listener(entry).ok());
+fn entries(list: &[Text]) -> Vec<(String, String, u16)> {
+    let parsed = list.iter().filter_map(|entry| parse_listener(entry).ok());
     parsed.map(|(name, address)| (normal(&name), address.host, address.port)).collect()
 }
 
-fn names(settings: &Settings, name: &str) -> Vec<String> {
-    settings.list(name).iter().map(|name| normal(name)).collect()
+fn names(list: &[Text]) -> Vec<String> {
+    list.iter().map(|name| normal(name)).collect()
 }
 
 pub fn problems(settings: &Settings) -> Vec<String> {
-    let listeners = entries(settings, "listeners");
+    let listeners = entries(settings.get(setting!("listeners")));
     let mut problems = protocols(settings);
     problems.extend(duplicate_name("listeners", &listeners));
     for (at, (name, host, port)) in listeners.iter().enumerate().filter(|(_, (_, _, port))| *port != 0) {
@@ -33,20 +34,20 @@ pub fn problems(settings: &Settings) -> Vec<String> {
             format!("listeners: {other} and {name} both use {host}:{port}; give each a different port")
         }));
     }
-    let controllers = names(settings, "controller.listener.names");
+    let controllers = names(settings.get(setting!("controller.listener.names")));
     // Controllers often share their configuration with brokers, whose listeners they do not have.
     let is_broker = !is_controller_alone(settings) || listeners.iter().any(|(name, ..)| !controllers.contains(name));
     problems.extend(advertised(settings, &listeners, is_broker));
     problems.extend(between_brokers(settings, &listeners).filter(|_| is_broker));
     let is_known = |name: &String| controllers.contains(name) || listeners.iter().any(|(known, ..)| known == name);
-    let early = names(settings, "early.start.listeners").into_iter().find(|name| !is_known(name));
+    let early = names(settings.get(setting!("early.start.listeners"))).into_iter().find(|name| !is_known(name));
     problems.extend(early.map(|name| format!("early.start.listeners contains {name}, which is not in listeners")));
     problems
 }
 
 fn protocols(settings: &Settings) -> Vec<String> {
-    let name = "listener.security.protocol.map";
-    let map = settings.text(name).map_or("", |map| map.as_str());
+    let name = setting!("listener.security.protocol.map");
+    let map = settings.get(name).map_or("", |map| map.as_str());
     let invalid = map.split(',').map(str::trim).filter(|pair| {
         let protocol = pair.rsplit_once(':').map(|(_, protocol)| protocol.trim());
         !pair.is_empty() && !protocol.is_some_and(|protocol| PROTOCOLS.contains(&protocol))
@@ -62,11 +63,11 @@ fn duplicate_name(setting: &str, entries: &[(String, String, u16)]) -> Option<St
 }
 
 fn advertised(settings: &Settings, listeners: &[(String, String, u16)], is_broker: bool) -> Vec<String> {
-    let controllers = names(settings, "controller.listener.names");
-    let list = settings.list(ADVERTISED);
+    let controllers = names(settings.get(setting!("controller.listener.names")));
+    let list = settings.get(setting!(ADVERTISED));
     let error = list.iter().filter_map(|entry| parse_listener(entry).err());
     let mut problems: Vec<String> = error.map(|error| format!("{ADVERTISED}: {error}")).collect();
-    let advertised_entries = entries(settings, ADVERTISED);
+    let advertised_entries = entries(list);
     problems.extend(duplicate_name(ADVERTISED, &advertised_entries));
     for (name, host, port) in &advertised_entries {
         if host == "0.0.0.0" {
@@ -91,12 +92,12 @@ fn advertised(settings: &Settings, listeners: &[(String, String, u16)], is_broke
 
 /// Validates `inter.broker.listener.name`.
 fn between_brokers(settings: &Settings, listeners: &[(String, String, u16)]) -> Option<String> {
-    let (setting, other) = ("inter.broker.listener.name", "security.inter.broker.protocol");
-    let name = normal(settings.text(setting)?);
-    if settings.is_set(other) {
+    let (setting, other) = (setting!("inter.broker.listener.name"), setting!("security.inter.broker.protocol"));
+    let name = normal(settings.get(setting)?);
+    if settings.has(other) {
         return Some(format!("{setting} and {other} are mutually exclusive; set only one"));
     }
-    let is_controllers = names(settings, "controller.listener.names").contains(&name);
+    let is_controllers = names(settings.get(setting!("controller.listener.names"))).contains(&name);
     let is_broker_listener = !is_controllers && listeners.iter().any(|(known, ..)| *known == name);
     (!is_broker_listener).then(|| format!("{setting}={name} must be in listeners and not in controller.listener.names"))
 }

@@ -191,7 +191,7 @@ impl Config {
         notes.extend(quorum::role_warning(&settings));
         let (mut listeners, mut controllers) = listeners(&settings).map_err(|problem| vec![problem])?;
         let has_none_for_clients =
-            listeners.is_empty() || !settings.is_set("listeners") && options.peer_listen.is_some();
+            listeners.is_empty() || !settings.has(setting!("listeners")) && options.peer_listen.is_some();
         let has_only_controller_role = quorum::is_controller_alone(&settings);
         let is_controller_alone = has_only_controller_role && has_none_for_clients;
         if is_controller_alone {
@@ -224,7 +224,7 @@ impl Config {
         }
         let outward = security::secure(&settings, &of_listeners, &mut listeners, peer.as_mut())?;
         let OutboundSecurity { security, link_tls, join_security, .. } = outward.clone();
-        if settings.boolean("vltava.security.ignore.dynamic") {
+        if settings.get(setting!("vltava.security.ignore.dynamic")) {
             notes.push(
                 "dynamic TLS and SASL settings are not enforced until vltava.security.ignore.dynamic is removed"
                     .to_owned(),
@@ -268,10 +268,10 @@ impl Config {
             schema_registry,
             limits: limits(&settings).map_err(|problem| vec![problem])?,
             sockets: sockets(&settings),
-            request_bytes_max: bytes(&settings, "socket.request.max.bytes").unwrap_or(usize::MAX),
-            queued_bytes_max: bytes(&settings, "queued.max.request.bytes").unwrap_or(usize::MAX),
-            idle_max: u64::try_from(settings.i64("connections.max.idle.ms")).ok().map(Duration::from_millis),
-            shards: u16::try_from(settings.i64("vltava.shards")).ok().filter(|shards| *shards > 0),
+            request_bytes_max: bytes(&settings, setting!("socket.request.max.bytes")).unwrap_or(usize::MAX),
+            queued_bytes_max: bytes(&settings, setting!("queued.max.request.bytes")).unwrap_or(usize::MAX),
+            idle_max: u64::try_from(settings.get(setting!("connections.max.idle.ms"))).ok().map(Duration::from_millis),
+            shards: u16::try_from(settings.get(setting!("vltava.shards"))).ok().filter(|shards| *shards > 0),
             signals: false,
             awaits_zookeeper: false,
             startup_task: crate::StartupTask::default(),
@@ -305,7 +305,10 @@ impl Config {
 
     /// The addresses in `advertised.listeners`.
     pub(crate) fn advertised(&self) -> impl Iterator<Item = Address> {
-        self.settings.list("advertised.listeners").iter().filter_map(|it| Some(address::parse_listener(it).ok()?.1))
+        self.settings
+            .get(setting!("advertised.listeners"))
+            .iter()
+            .filter_map(|it| Some(address::parse_listener(it).ok()?.1))
     }
 
     /// The listeners as other nodes reach them: with their bound ports, and with this host's primary address in place
@@ -350,11 +353,13 @@ pub fn http_password(options: &Options, environment: &[(String, String)]) -> Res
 /// The listeners for clients, and those of `controller.listener.names`.
 fn listeners(settings: &Settings) -> Result<(Vec<Listener>, Vec<Listener>), String> {
     let (mut clients, mut controllers) = (Vec::new(), Vec::new());
-    for entry in settings.list("listeners") {
+    for entry in settings.get(setting!("listeners")) {
         let (name, address) = address::parse_listener(entry).map_err(|error| format!("listeners: {error}"))?;
         let name = listeners::normal(&name);
-        let is_controller =
-            settings.list("controller.listener.names").iter().any(|controller| listeners::normal(controller) == name);
+        let is_controller = settings
+            .get(setting!("controller.listener.names"))
+            .iter()
+            .any(|controller| listeners::normal(controller) == name);
         let protocol = security::protocol(settings, &name, is_controller)?;
         let listener = Listener { name, address, protocol, door: ListenerAccess::default() };
         if is_controller { controllers.push(listener) } else { clients.push(listener) }
@@ -370,11 +375,11 @@ fn http(
     own: &security::ListenerOverrides,
     listeners: &[Listener],
 ) -> Result<Option<Http>, String> {
-    let password = settings.text("vltava.http.password").map(|text| Secret(text.to_string()));
+    let password = settings.get(setting!("vltava.http.password")).map(|text| Secret(text.to_string()));
     if password.as_ref().is_some_and(|password| password.0.is_empty()) {
         return Err("vltava.http.password is empty: set a password or remove the setting".to_owned());
     }
-    match settings.text("vltava.http.listen").map(|text| text.as_str()) {
+    match settings.get(setting!("vltava.http.listen")).map(|text| text.as_str()) {
         Some("none") => Ok(None),
         Some(text) => {
             let error = |error| format!("vltava.http.listen: {error}");
@@ -403,20 +408,20 @@ fn http(
 }
 
 fn sockets(settings: &Settings) -> SocketOptions {
-    let size = |name| u32::try_from(settings.i64(name)).ok().filter(|size| *size > 0);
+    let size = |setting| u32::try_from(settings.get::<i64>(setting)).ok().filter(|size| *size > 0);
     SocketOptions {
-        backlog: size("socket.listen.backlog.size").unwrap_or(1024),
-        receive_buffer_bytes: size("socket.receive.buffer.bytes"),
-        send_buffer_bytes: size("socket.send.buffer.bytes"),
+        backlog: size(setting!("socket.listen.backlog.size")).unwrap_or(1024),
+        receive_buffer_bytes: size(setting!("socket.receive.buffer.bytes")),
+        send_buffer_bytes: size(setting!("socket.send.buffer.bytes")),
     }
 }
 
 fn log_format(settings: &Settings) -> Result<Format, String> {
-    let text = settings.text("vltava.log.format").map_or("text", |text| text.as_str());
+    let text = settings.get(setting!("vltava.log.format")).map_or("text", |text| text.as_str());
     text.parse().map_err(|error| format!("vltava.log.format: {error}"))
 }
 
 /// Reads a non-negative limit. `None` for -1, which means unlimited.
-fn bytes(settings: &Settings, name: &str) -> Option<usize> {
-    usize::try_from(settings.i64(name)).ok()
+fn bytes(settings: &Settings, setting: broker::Setting<i64>) -> Option<usize> {
+    usize::try_from(settings.get(setting)).ok()
 }

@@ -35,12 +35,12 @@ pub fn peer(
 
 /// Whether `process.roles` is only `controller`.
 pub fn is_controller_alone(settings: &Settings) -> bool {
-    matches!(settings.list("process.roles"), [role] if *role == "controller")
+    matches!(settings.get(setting!("process.roles")), [role] if *role == "controller")
 }
 
 /// Whether `process.roles` is only `broker`.
 fn is_broker_alone(settings: &Settings) -> bool {
-    matches!(settings.list("process.roles"), [role] if *role == "broker")
+    matches!(settings.get(setting!("process.roles")), [role] if *role == "broker")
 }
 
 /// Kafka refuses a voter without the controller role. Earlier releases accepted it, so it is only a warning.
@@ -56,7 +56,7 @@ pub fn role_warning(settings: &Settings) -> Option<String> {
 pub fn voters(settings: &Settings) -> Result<Vec<(i32, Address)>, Vec<String>> {
     let mut problems = Vec::new();
     let mut voters: Vec<(i32, Address)> = Vec::new();
-    for entry in settings.list("controller.quorum.voters") {
+    for entry in settings.get(setting!("controller.quorum.voters")) {
         match address::parse_voter(entry).and_then(|voter| reachable(&voter.1, entry).map(|()| voter)) {
             Ok((id, _)) if id < 0 => problems.push(format!("{VOTERS}: `{entry}` has a negative node id")),
             Ok((id, _)) if voters.iter().any(|(known, _)| *known == id) => {
@@ -77,7 +77,7 @@ pub fn voters(settings: &Settings) -> Result<Vec<(i32, Address)>, Vec<String>> {
             "{VOTERS} lists only node {id}, but this is node {me} (--node-id); to join its cluster, use --join \
              {address}"
         )),
-        [_, _, ..] if !settings.is_set("node.id") && !settings.is_set("broker.id") => {
+        [_, _, ..] if !settings.has(setting!("node.id")) && !settings.has(setting!("broker.id")) => {
             let ids: Vec<String> = voters.iter().map(|(id, _)| id.to_string()).collect();
             problems.push(format!("{VOTERS} lists nodes {}: set this node's id with --node-id", ids.join(", ")));
         }
@@ -88,7 +88,7 @@ pub fn voters(settings: &Settings) -> Result<Vec<(i32, Address)>, Vec<String>> {
 
 /// The bootstrap servers of a running cluster.
 pub fn join(settings: &Settings) -> Result<Vec<Address>, Vec<String>> {
-    let entries = settings.list("controller.quorum.bootstrap.servers");
+    let entries = settings.get(setting!("controller.quorum.bootstrap.servers"));
     let mut problems = Vec::new();
     let mut join = Vec::new();
     for entry in entries {

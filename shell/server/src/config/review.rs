@@ -93,7 +93,7 @@ fn listener_problems(settings: &Settings, overrides: &ListenerOverrides) -> Resu
         problems.extend(found.map(|why| format!("listener {}: {why}", listener.name)));
     }
     let between_brokers = security::between_brokers(settings, &brokers).map(|at| (at.name.clone(), at.protocol));
-    let controllers = settings.list("controller.listener.names").first().map(|name| listeners::normal(name));
+    let controllers = settings.get(setting!("controller.listener.names")).first().map(|name| listeners::normal(name));
     let controllers = controllers.map(|name| security::protocol(settings, &name, true).map(|found| (name, found)));
     for (side, listener) in
         [(PeerListener::Brokers, between_brokers), (PeerListener::Controllers, controllers.transpose()?)]

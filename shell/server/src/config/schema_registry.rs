@@ -45,8 +45,9 @@ pub(super) fn read(
     own: &ListenerOverrides,
     listeners: &[Listener],
 ) -> Result<SchemaRegistry, String> {
-    let text = |name| settings.text(name).map(ToString::to_string).unwrap_or_default();
-    let topic = text(TOPIC);
+    let text =
+        |setting| settings.get::<Option<broker::types::Text>>(setting).map(ToString::to_string).unwrap_or_default();
+    let topic = text(setting!(TOPIC));
     broker::names::validate_topic(&topic).map_err(|refused| format!("{TOPIC}: {}", refused.message))?;
     if broker::names::is_internal(&topic) {
         return Err(format!("{TOPIC}: {topic} belongs to a coordinator; choose another name"));
@@ -54,7 +55,7 @@ pub(super) fn read(
     let name = security::between_brokers(settings, listeners).map(|listener| &listener.name);
     let inter_broker = listeners.iter().position(|listener| Some(&listener.name) == name).unwrap_or_default();
     let advertised = advertised(settings).find(|(name, _)| *name == listeners[inter_broker].name);
-    let api = match settings.text(LISTEN).map(|text| text.as_str()) {
+    let api = match settings.get(setting!(LISTEN)).map(|text| text.as_str()) {
         // `none` turns off the HTTP port.
         Some("off" | "none") => None,
         Some(text) => {
@@ -70,7 +71,7 @@ pub(super) fn read(
     };
     Ok(SchemaRegistry {
         topic,
-        compatibility: text("vltava.schema.registry.compatibility"),
+        compatibility: text(setting!("vltava.schema.registry.compatibility")),
         inter_broker,
         advertised: advertised.map(|(_, address)| address),
         api,
@@ -80,10 +81,10 @@ pub(super) fn read(
 fn api(settings: &Settings, address: Address, listener: usize) -> RegistryApi {
     RegistryApi {
         address,
-        is_set: settings.text(LISTEN).is_some(),
+        is_set: settings.get(setting!(LISTEN)).is_some(),
         listener,
-        connections_max: usize::try_from(settings.i64("vltava.schema.registry.connections.max")).unwrap_or(1),
-        idle_max: Duration::from_millis(settings.i64("vltava.schema.registry.idle.ms").unsigned_abs()),
+        connections_max: usize::try_from(settings.get(setting!("vltava.schema.registry.connections.max"))).unwrap_or(1),
+        idle_max: Duration::from_millis(settings.get(setting!("vltava.schema.registry.idle.ms")).unsigned_abs()),
     }
 }
 
@@ -114,7 +115,7 @@ fn choose(
         let mut offered = listener.door.gate.iter().flat_map(|gate| &gate.mechanisms);
         !listener.protocol.is_sasl() || offered.any(|(mechanism, _)| *mechanism != SaslMechanism::Gssapi)
     };
-    if let Some(name) = settings.text(LISTENER).map(|name| normal(name)) {
+    if let Some(name) = settings.get(setting!(LISTENER)).map(|name| normal(name)) {
         let index = listeners.iter().position(|listener| listener.name == name);
         let index = index.ok_or_else(|| format!("{LISTENER}={name} is not one of this broker's listeners"))?;
         return match is_usable(&listeners[index]) {
@@ -133,7 +134,11 @@ fn choose(
 
 fn check_encryption(settings: &Settings, address: &Address, listener: &Listener) -> Result<(), String> {
     let is_loopback = address.host == "localhost" || address.host.parse().is_ok_and(|ip: IpAddr| ip.is_loopback());
-    if is_loopback || !listener.protocol.is_sasl() || listener.protocol.is_tls() || settings.boolean(ALLOW_INSECURE) {
+    if is_loopback
+        || !listener.protocol.is_sasl()
+        || listener.protocol.is_tls()
+        || settings.get(setting!(ALLOW_INSECURE))
+    {
         return Ok(());
     }
     Err(format!(

@@ -24,7 +24,7 @@ pub fn inactive(settings: &Settings, foreign: &[Foreign], is_wanted: impl Fn(&st
         let of_authorizers = ["allow.everyone.if.no.acl.found"].into_iter().chain(super_users);
         inactive.extend(of_authorizers.filter(|name| settings.is_set(name)).map(|name| (name, NO_AUTHORIZER)));
     }
-    if settings.boolean(tls::IN_KERNEL) && !platform::has_tls() {
+    if settings.get(setting!(tls::IN_KERNEL)) && !platform::has_tls() {
         inactive.push((tls::IN_KERNEL, NO_TLS_IN_KERNEL));
     }
     inactive.extend(foreign.iter().map(|(name, why)| (name.as_str(), *why)));

@@ -109,7 +109,9 @@ pub fn running_cluster_id(config: &Config) -> Result<Option<Text>, String> {
     let Some((first, id)) = found.first() else { return Ok(None) };
     match found.iter().find(|(_, other)| other != id) {
         // A node that joins does not vote until it has caught up, so the first voters must not join each other.
-        None if config.settings.text("vltava.cluster.id") == Some(id) && !has_metadata(config, &found) => Ok(None),
+        None if config.settings.get(setting!("vltava.cluster.id")) == Some(id) && !has_metadata(config, &found) => {
+            Ok(None)
+        }
         None => Ok(Some(id.clone())),
         Some((second, other)) => Err(format!(
             "cannot tell which cluster to join: {first} belongs to {id}, but {second} to {other}. Check --voters \

@@ -39,7 +39,8 @@ pub fn may_exist(config: &Config) -> bool {
 /// cannot be joined safely. `listeners` are in the order of `Config::listeners`, followed by the controller listener.
 pub fn find(config: &Config, listeners: &[TcpListener]) -> Result<Option<Address>, String> {
     // A leader contacts a silent voter twice in each fetch timeout, and the other nodes more often.
-    let fetch_timeout_ms = u64::try_from(config.settings.i64("controller.quorum.fetch.timeout.ms")).unwrap_or(0);
+    let fetch_timeout_ms =
+        u64::try_from(config.settings.get(setting!("controller.quorum.fetch.timeout.ms"))).unwrap_or(0);
     let wait = Duration::from_millis(fetch_timeout_ms) * 3 / 2;
     tracing::info!("checking for {wait:?} that no cluster expects this node, before it creates a new one");
     // No request is authenticated here, so a secured node must not send its credentials to an address that one names.

@@ -14,11 +14,13 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-const URL: &str = "vltava.remote.storage.url";
-const ENDPOINT: &str = "vltava.remote.storage.endpoint";
-const REGION: &str = "vltava.remote.storage.region";
-const KEY_ID: &str = "vltava.remote.storage.access.key.id";
-const SECRET: &str = "vltava.remote.storage.secret.access.key";
+type Name = broker::Setting<Option<broker::types::Text>>;
+
+const URL: Name = setting!("vltava.remote.storage.url");
+const ENDPOINT: Name = setting!("vltava.remote.storage.endpoint");
+const REGION: Name = setting!("vltava.remote.storage.region");
+const KEY_ID: Name = setting!("vltava.remote.storage.access.key.id");
+const SECRET: Name = setting!("vltava.remote.storage.secret.access.key");
 
 /// The broker retries indefinitely, and reports each failure. These retries only hide isolated errors from it.
 const RETRY: RetryConfig = RetryConfig {
@@ -51,8 +53,8 @@ pub(crate) struct Location {
 impl Location {
     /// `None` if no bucket is configured. A setting that its service would ignore is an error.
     pub fn of(settings: &Settings) -> Result<Option<Location>, String> {
-        let get = |name: &str| settings.text(name).filter(|value| !value.is_empty()).map(ToString::to_string);
-        let refuse = |names: &[&str], why: &str| match names.iter().find(|name| get(name).is_some()) {
+        let get = |name: Name| settings.get(name).filter(|value| !value.is_empty()).map(ToString::to_string);
+        let refuse = |names: &[Name], why: &str| match names.iter().find(|name| get(**name).is_some()) {
             Some(name) => Err(format!("{name} is set, but {why}")),
             None => Ok(()),
         };
@@ -255,8 +257,9 @@ fn check_endpoint(endpoint: &str) -> Result<(), String> {
 mod tests {
     use super::*;
 
-    fn check(settings: &[(&str, &str)]) -> Result<String, String> {
-        let settings = Settings::read(settings.iter().copied()).expect("they are known");
+    fn check(settings: &[(Name, &str)]) -> Result<String, String> {
+        let settings =
+            Settings::read(settings.iter().map(|(setting, value)| (setting.name, *value))).expect("they are known");
         Location::of(&settings)
             .map(|found| found.map_or_else(String::new, |it| format!("{:?} {}", it.service, it.prefix)))
     }
@@ -288,7 +291,10 @@ mod tests {
             "s3://data/../x",
             "s3://d/?a=hunter2",
         ] {
-            assert!(check(&[(URL, url)]).is_err_and(|why| why.starts_with(URL) && !why.contains("hunter2")), "{url}");
+            assert!(
+                check(&[(URL, url)]).is_err_and(|why| why.starts_with(URL.name) && !why.contains("hunter2")),
+                "{url}"
+            );
         }
         for (settings, named) in [
             (&[(URL, "https://minio:9000/data")][..], ENDPOINT),
@@ -299,7 +305,7 @@ mod tests {
             (&[(URL, "file://data"), (REGION, "eu-west-1")], REGION),
             (&[(ENDPOINT, "http://minio:9000")], URL),
         ] {
-            assert!(check(settings).is_err_and(|why| why.contains(named)), "{settings:?}");
+            assert!(check(settings).is_err_and(|why| why.contains(named.name)), "{settings:?}");
         }
     }
 }

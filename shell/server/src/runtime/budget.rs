@@ -14,7 +14,7 @@ const BUDGET_PER_TUNED_SOCKET: usize = 32 << 20;
 pub(super) fn create(settings: &Settings) -> Result<Arc<Budget>, String> {
     let (bytes, source) = choose(broker::configured_budget_bytes(settings), platform::memory_limit())?;
     tracing::info!("the memory budget is {} MiB, {source}", bytes >> 20);
-    let batch_bytes = usize::try_from(settings.i64("message.max.bytes")).unwrap_or(0);
+    let batch_bytes = usize::try_from(settings.get(setting!("message.max.bytes"))).unwrap_or(0);
     if batch_bytes > bytes / BATCHES_PER_BUDGET {
         tracing::warn!(
             "batches as large as message.max.bytes ({batch_bytes}) can take this node beyond its memory budget; give it at least \

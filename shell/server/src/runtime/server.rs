@@ -90,12 +90,13 @@ impl Server {
             budget,
         } = prepared;
         let has_control_shard = startup::has_control_shard(&config);
-        let reservation_max = Duration::from_millis(config.settings.i64(broker::MAINTENANCE_WAIT).unsigned_abs());
+        let reservation_max =
+            Duration::from_millis(config.settings.get(setting!(broker::MAINTENANCE_WAIT)).unsigned_abs());
         let placement = Placement { has_control_shard, controller_listener: peer.is_some().then_some(addresses.len()) };
         let tls_listeners = background::tls_listeners(&config);
         let mut http = http::bind(&config)?;
         let withholds_pages = diagnostics::withholds_pages(&config);
-        let log = config.settings.text(broker::AUDIT_LOG).map_or("", |log| log.as_str());
+        let log = config.settings.get(setting!(broker::AUDIT_LOG)).map_or("", |log| log.as_str());
         let audit = Audit::open(log)?;
         if let Some(endpoint) = &mut http {
             endpoint.extension = extension.map(|extension| (extension, addresses.clone(), audit.clone()));

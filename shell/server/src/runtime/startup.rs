@@ -184,7 +184,7 @@ fn open_bucket(
     }
     location.create_directory()?;
     let bucket = Arc::new(ObjectBucket::open(location)?);
-    remote::check_access(&bucket, is_new, config.settings.boolean(broker::remote_storage::READ_ONLY))?;
+    remote::check_access(&bucket, is_new, config.settings.get(setting!(broker::remote_storage::READ_ONLY)))?;
     Ok(bucket)
 }
 
@@ -256,7 +256,7 @@ fn claim(path: &Path) -> Result<Result<LocalDisk, broker::Missing>, String> {
 }
 
 fn limit_dirty_bytes(config: &Config, disks: &[LocalDisk]) {
-    let configured = u64::try_from(config.settings.i64(write_back::SETTING)).unwrap_or(0);
+    let configured = u64::try_from(config.settings.get(setting!(write_back::SETTING))).unwrap_or(0);
     let limit = write_back::Limit::of(configured, disks.len().saturating_sub(config.metadata_apart.into()));
     disks.iter().for_each(|disk| disk.limit_dirty_bytes(limit));
 }

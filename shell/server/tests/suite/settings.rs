@@ -3,6 +3,7 @@
 use broker::config::{ResourceKind, Status, UpdateMode, definitions};
 use server::Server;
 use server::config::{Config, Options};
+use server::setting;
 use std::net::{TcpListener, TcpStream};
 use std::path::{Path, PathBuf};
 
@@ -63,7 +64,7 @@ fn files_are_read_as_editors_save_them() {
     let texts: [&[u8]; 3] =
         [b"# comment\rnum.partitions=7\r", b"\xef\xbb\xbfnum.partitions=7\r\n", b"# caf\xe9\nnum.partitions=7"];
     for text in texts {
-        assert_eq!(Given::new().file("saved", text).read().settings.i64("num.partitions"), 7);
+        assert_eq!(Given::new().file("saved", text).read().settings.get(setting!("num.partitions")), 7);
     }
     assert!(Given::new().file("saved", b"#\0\n\0").problems().contains("UTF-16"));
 }
@@ -73,7 +74,10 @@ fn variables_of_providers_and_of_kubernetes_are_not_settings() {
     let given =
         Given::new().set("config.providers=env").set("num.partitions=${env:VLTAVA_COUNT}").env("VLTAVA_COUNT", "7");
     let given = given.env("VLTAVA_METRICS_PORT", "tcp://127.0.0.1:1").env("VLTAVA_METRICS_PORT_1_TCP_PROTO", "tcp");
-    assert_eq!(given.env("VLTAVA_METRICS_SERVICE_HOST", "127.0.0.1").read().settings.i64("num.partitions"), 7);
+    assert_eq!(
+        given.env("VLTAVA_METRICS_SERVICE_HOST", "127.0.0.1").read().settings.get(setting!("num.partitions")),
+        7
+    );
 }
 
 #[test]
@@ -101,7 +105,7 @@ fn syntax_errors_quote_no_secret() {
 
 #[test]
 fn image_variables_are_opt_in_and_rank_between_the_file_and_our_own() {
-    let partitions = |given: &Given| given.read().settings.i64("num.partitions");
+    let partitions = |given: &Given| given.read().settings.get(setting!("num.partitions"));
     let given = Given::new().file("image", "num.partitions=2").env("KAFKA_NUM_PARTITIONS", "3");
     assert_eq!(partitions(&given), 2);
     let given = given.env("VLTAVA_KAFKA_ENV", "confluent");
@@ -231,15 +235,15 @@ fn damaged_scram_users_are_refused_or_stable() {
 
 #[test]
 fn the_source_with_the_highest_precedence_wins() {
-    let name = "log.retention.ms";
+    let retention = |given: &Given| given.read().settings.get(setting!("log.retention.ms")).expect("it is set");
     let mut given = Given::new().file("order", "log.retention.ms = 1\nnum.partitions: 7\nnode.id=5\n");
-    assert_eq!((given.read().settings.i64(name), given.read().settings.i64("num.partitions")), (1, 7));
+    assert_eq!((retention(&given), given.read().settings.get(setting!("num.partitions"))), (1, 7));
     given = given.env("VLTAVA_LOG_RETENTION_MS", "2").env("VLTAVA_NODE_ID", "6").env("HOME", "/x");
-    assert_eq!((given.read().settings.i64(name), given.read().settings.node_id().0), (2, 6));
+    assert_eq!((retention(&given), given.read().settings.node_id().0), (2, 6));
     given = given.with(|options| options.node_id = Some(8));
     assert_eq!(given.read().settings.node_id().0, 8);
     given = given.set("log.retention.ms=3").set("node.id=9");
-    assert_eq!((given.read().settings.i64(name), given.read().settings.node_id().0), (3, 9));
+    assert_eq!((retention(&given), given.read().settings.node_id().0), (3, 9));
 }
 
 #[test]
@@ -493,17 +497,16 @@ fn names_for_groups(text: &str, setting: &str) -> bool {
 
 #[test]
 fn every_setting_is_used_or_marked_inactive() {
-    let mut sources = sources();
+    let sources = sources();
     // A broker setting that is a synonym of a topic config takes effect through that config.
-    let topic = sources.iter_mut().find(|(path, _)| path.ends_with("config/topic.rs")).expect("it is there");
-    let (before, rest) = topic.1.split_once("const SYNONYMS").expect("the table");
-    let (table, after) = rest.split_once("\n];").expect("its end");
+    let topic = include_str!("../../../../pure/metadata/src/config/table/topic.rs");
+    let (_, rest) = topic.split_once("const SYNONYMS").expect("the table");
+    let (table, _) = rest.split_once("\n];").expect("its end");
     let synonyms: Vec<Vec<String>> = table
         .split("]),")
         .map(|entry| entry.split('"').skip(1).step_by(2).map(str::to_owned).collect::<Vec<_>>())
         .filter(|entry| !entry.is_empty())
         .collect();
-    topic.1 = format!("{before}{after}");
     let mut idle = Vec::new();
     for kind in [ResourceKind::Broker, ResourceKind::Topic] {
         for definition in definitions(kind).filter(|definition| definition.status == Status::Active) {

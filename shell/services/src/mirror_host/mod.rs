@@ -12,6 +12,7 @@ use server::Server;
 use server::config::Config;
 use server::extension::NodeView;
 use server::mirroring::{Inbox, Query, Report};
+use server::setting;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -45,7 +46,7 @@ struct Launch {
 
 impl Broker {
     pub fn new(config: &Config, registry: Registry, identity: Arc<dyn registry::Node>) -> Broker {
-        let sources_dir = config.settings.text(source_file::DIRECTORY).map_or("", |path| path.as_str()).into();
+        let sources_dir = config.settings.get(setting!(source_file::DIRECTORY)).map_or("", |path| path.as_str()).into();
         let (id, request_bytes_max) = (config.settings.node_id(), config.request_bytes_max);
         Broker { id, sources_dir, request_bytes_max, registry, identity }
     }

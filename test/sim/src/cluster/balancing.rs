@@ -8,6 +8,7 @@ use crate::actors::{Phase, SteadyLoad, SteadyWriter};
 use crate::mix::Part;
 use crate::node::Crash;
 use crate::scenario::{Kind, Scenario, Sim};
+use broker::setting;
 use std::cell::RefCell;
 use std::rc::Rc;
 use types::{Instant, NodeId, Rng};
@@ -100,7 +101,8 @@ impl Cluster {
     fn wait_until_even(&self, world: &mut Sim, load: &RefCell<SteadyLoad>) {
         // The broker that has returned must copy its share, and gains on the writes at least at the configured rate.
         let share = load.borrow().acknowledged * STEADY_BYTES_PER_RECORD / self.count() as u64;
-        let rate = world.processes[0].program.settings.i64("vltava.balancing.bytes.per.second").unsigned_abs();
+        let rate =
+            world.processes[0].program.settings.get(setting!("vltava.balancing.bytes.per.second")).unsigned_abs();
         let limit_ms = MOVES_END_MS + share * 1000 / rate;
         let until = world.now().at.plus_ms(limit_ms);
         loop {

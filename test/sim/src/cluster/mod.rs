@@ -43,6 +43,7 @@ use crate::replicas::{Stored, holdings};
 use crate::scenario::{Kind, Outcome, Scenario, Sim};
 use crate::world::{Pace, World};
 use broker::Settings;
+use broker::setting;
 use client::{Acks, Options, ProducerOptions, TopicPartition};
 use damage::Damage;
 use directories::Directories;
@@ -820,7 +821,7 @@ fn node(process: usize) -> NodeId {
 
 /// The longest that a broker stays unfenced after its last heartbeat.
 fn session_ms(world: &Sim) -> u64 {
-    world.processes[0].program.settings.i64("broker.session.timeout.ms").unsigned_abs()
+    world.processes[0].program.settings.get(setting!("broker.session.timeout.ms")).unsigned_abs()
 }
 
 fn checkpointed_start(disks: &[log::MemoryDisk], (topic, index): &TopicPartition) -> Offset {

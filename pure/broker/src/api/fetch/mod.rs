@@ -238,7 +238,7 @@ fn note_activity(shard: &mut Shard, fetching: &PendingFetch) -> Option<FollowerA
     if !shard.fetch_sessions.get(fetching.session)?.is_activity_due(now) || !is_authorized_follower(shard, fetching) {
         return None;
     }
-    let lag_max_ms = shard.context.settings.unsigned("replica.lag.time.max.ms");
+    let lag_max_ms = shard.context.settings.unsigned(setting!("replica.lag.time.max.ms"));
     shard.fetch_sessions.get(fetching.session)?.note_activity(now, lag_max_ms)
 }
 

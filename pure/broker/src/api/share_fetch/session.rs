@@ -46,7 +46,7 @@ pub(super) fn open(shard: &mut Shard, request: &Request, member: Member, update:
             Ok(Reply::Sessions(count)) => count as u64,
             _ => 0,
         };
-        let limit = shard.context.settings.unsigned(SESSIONS_MAX);
+        let limit = shard.context.settings.unsigned(setting!(SESSIONS_MAX));
         if outcomes.into_iter().map(count).sum::<u64>() <= limit {
             return then(shard, Ok(session));
         }

@@ -9,7 +9,7 @@ pub(super) fn of(settings: &Settings, group: &GroupConfig) -> Config {
         session_timeout_ms: ms(group.share.session_timeout_ms.into()),
         heartbeat_interval_ms: ms(group.share.heartbeat_interval_ms.into()),
         assignment_interval_ms: ms(group.share.assignment_interval_ms.into()),
-        max_size: usize::try_from(settings.i64("group.share.max.size")).unwrap_or(usize::MAX),
-        initialize_retry_interval_ms: ms(settings.i64("group.share.initialize.retry.interval.ms")),
+        max_size: usize::try_from(settings.get(setting!("group.share.max.size"))).unwrap_or(usize::MAX),
+        initialize_retry_interval_ms: ms(settings.get(setting!("group.share.initialize.retry.interval.ms"))),
     }
 }

@@ -14,6 +14,6 @@ pub(super) fn of(settings: &Settings, group: &GroupConfig) -> Config {
         rack_aware_tags: group.rack_aware_tags.clone(),
         task_offset_interval_ms: ms(group.task_offset_interval_ms),
         acceptable_recovery_lag: group.acceptable_recovery_lag,
-        max_size: usize::try_from(settings.i64("group.streams.max.size")).unwrap_or(usize::MAX),
+        max_size: usize::try_from(settings.get(setting!("group.streams.max.size"))).unwrap_or(usize::MAX),
     }
 }

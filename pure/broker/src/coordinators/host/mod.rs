@@ -30,7 +30,7 @@ pub(crate) trait HostedCoordinator: Machine {
     /// The pool that its state is charged to.
     const POOL: Pool = Pool::Groups;
     /// The setting that limits how long a reply waits for its records to be committed.
-    const COMMIT_TIMEOUT: &'static str = "offsets.commit.timeout.ms";
+    const COMMIT_TIMEOUT: metadata::config::Setting<i64> = setting!("offsets.commit.timeout.ms");
 
     fn reading(partition: TopicPartition) -> JobFor;
 

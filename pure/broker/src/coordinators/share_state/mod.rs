@@ -29,7 +29,7 @@ pub(crate) struct ShareState {
 impl HostedCoordinator for Coordinator {
     const TOPIC: &'static str = SHARE_GROUP_STATE;
     const DUE: Deadline = Deadline::ShareState(Timer::Coordinators);
-    const COMMIT_TIMEOUT: &'static str = "share.coordinator.write.timeout.ms";
+    const COMMIT_TIMEOUT: metadata::config::Setting<i64> = setting!("share.coordinator.write.timeout.ms");
 
     fn reading(partition: TopicPartition) -> JobFor {
         JobFor::LoadShareState(partition)
@@ -148,12 +148,14 @@ fn config(context: &Context) -> Config {
     let settings = &context.settings;
     let overrides = context.image.overrides(&Resource::topic(Text::from_static(SHARE_GROUP_STATE)));
     let topic = TopicConfig::effective(&settings.values, overrides.unwrap_or(&Overrides::new()));
-    let updates = settings.unsigned("share.coordinator.snapshot.update.records.per.snapshot");
+    let updates = settings.unsigned(setting!("share.coordinator.snapshot.update.records.per.snapshot"));
     Config {
         // Compaction would keep only the last of a share partition's updates.
         updates_per_snapshot: if topic.cleanup_policy.compact { 0 } else { u32::try_from(updates).unwrap_or(0) },
-        prune_interval_ms: settings.unsigned("share.coordinator.state.topic.prune.interval.ms").max(1),
-        cold_snapshot_interval_ms: settings.unsigned("share.coordinator.cold.partition.snapshot.interval.ms").max(1),
+        prune_interval_ms: settings.unsigned(setting!("share.coordinator.state.topic.prune.interval.ms")).max(1),
+        cold_snapshot_interval_ms: settings
+            .unsigned(setting!("share.coordinator.cold.partition.snapshot.interval.ms"))
+            .max(1),
         message_bytes_max: usize::try_from(topic.max_message_bytes).unwrap_or(0),
         has_retention: topic.cleanup_policy.delete && topic.retention_ms >= 0,
     }

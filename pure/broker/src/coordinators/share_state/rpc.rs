@@ -48,7 +48,7 @@ impl Kind {
 }
 
 fn encode_rpc<C: wire::Call>(context: &Context, to: &Address, version: i16, request: &C) -> EncodedRpc {
-    let timeout_ms = context.settings.unsigned("share.coordinator.write.timeout.ms") + NETWORK_MS;
+    let timeout_ms = context.settings.unsigned(setting!("share.coordinator.write.timeout.ms")) + NETWORK_MS;
     Rpc { to, channel: RpcChannel::ShareState, version, request, timeout_ms }.encode(&context.node.peer_name)
 }
 

@@ -47,7 +47,8 @@ impl Membership {
     pub(crate) fn may_be_cut_off(&self, context: &Context) -> bool {
         let host = self.controller_host.as_ref().filter(|host| host.store.is_zookeeper());
         let Some(active) = host.and_then(|host| host.active.as_ref()) else { return false };
-        let silence_ms_max = context.settings.unsigned("broker.heartbeat.interval.ms") + HEARTBEAT_DELAY_MS_MAX;
+        let silence_ms_max =
+            context.settings.unsigned(setting!("broker.heartbeat.interval.ms")) + HEARTBEAT_DELAY_MS_MAX;
         let is_silent = |broker: &Broker| {
             let heard_at = active.last_heartbeat.get(&broker.id).unwrap_or(&active.activated_at);
             broker.is_vltava() && context.now.at.ms_since(*heard_at) > silence_ms_max

@@ -281,5 +281,5 @@ impl ControllerHost {
 }
 
 fn session_timeout_ms(given: &Settings, image: &Image) -> u64 {
-    u64::try_from(given.with_dynamic(image).i64("broker.session.timeout.ms")).unwrap_or(9_000)
+    u64::try_from(given.with_dynamic(image).get(setting!("broker.session.timeout.ms"))).unwrap_or(9_000)
 }

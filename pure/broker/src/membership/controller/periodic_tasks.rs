@@ -91,11 +91,12 @@ impl Membership {
 
     /// Runs preferred leader election if leadership is imbalanced, and retries the elections of offline partitions.
     pub(crate) fn balance(&mut self, context: &mut Context) {
-        let interval_ms = context.settings.unsigned("leader.imbalance.check.interval.seconds").saturating_mul(1000);
+        let interval_ms =
+            context.settings.unsigned(setting!("leader.imbalance.check.interval.seconds")).saturating_mul(1000);
         let mut again_ms = interval_ms.max(1000);
         if self.controller_host.as_ref().is_some_and(|controller_host| controller_host.active.is_some()) {
             self.decide(context, &Command::RetryElections, None);
-            if context.settings.values.boolean("auto.leader.rebalance.enable") {
+            if context.settings.get(setting!("auto.leader.rebalance.enable")) {
                 let now = context.now;
                 let controller_host = self.controller_host.as_mut().expect("it was just checked");
                 let (decision, _) = controller_host.decide(now, &Command::BalanceLeaders, None, &mut context.rng);
@@ -121,7 +122,7 @@ impl Membership {
                 self.drive_quorum(context);
             }
         }
-        let again_ms = context.settings.unsigned("delegation.token.expiry.check.interval.ms").max(1000);
+        let again_ms = context.settings.unsigned(setting!("delegation.token.expiry.check.interval.ms")).max(1000);
         context.set_timer(context.now.at.plus_ms(again_ms), Deadline::Tokens);
     }
 }

@@ -12,11 +12,11 @@ const INTERVAL_MS_MAX: u64 = 600_000;
 
 impl ControllerHost {
     pub(super) fn scrub_if_due(&mut self, context: &mut Context) {
-        let interval_ms = || context.settings.unsigned("vltava.log.scrub.interval.ms").min(INTERVAL_MS_MAX);
+        let interval_ms = || context.settings.unsigned(setting!("vltava.log.scrub.interval.ms")).min(INTERVAL_MS_MAX);
         let is_due =
             self.scrubbed_at.is_some_and(|at| context.now.at.ms_since(at.max(context.opened_at)) >= interval_ms());
         if is_due
-            && context.settings.unsigned("vltava.log.scrub.bytes.per.second") > 0
+            && context.settings.unsigned(setting!("vltava.log.scrub.bytes.per.second")) > 0
             && let Some(quorum) = self.store.quorum()
         {
             let step = quorum.start_scrub();

@@ -11,7 +11,7 @@ use quorum::{SnapshotId, WrittenSnapshot};
 
 impl ControllerHost {
     pub(super) fn snapshot_if_due(&mut self, context: &mut Context) {
-        let bytes_max = context.settings.unsigned("metadata.log.max.record.bytes.between.snapshots");
+        let bytes_max = context.settings.unsigned(setting!("metadata.log.max.record.bytes.between.snapshots"));
         let is_due = self.unsnapshotted_bytes >= bytes_max || self.store.wants_snapshot();
         if self.ended.is_some() {
             // A start must replay the record that ends the quorum's log. From a snapshot, it would continue that quorum.

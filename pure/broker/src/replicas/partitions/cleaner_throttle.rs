@@ -52,14 +52,15 @@ struct Admitted {
 
 /// The memory of all compactions of the process.
 fn bytes_max(context: &Context) -> usize {
-    let setting = usize::try_from(context.settings.unsigned("log.cleaner.dedupe.buffer.size")).unwrap_or(usize::MAX);
+    let setting =
+        usize::try_from(context.settings.unsigned(setting!("log.cleaner.dedupe.buffer.size"))).unwrap_or(usize::MAX);
     setting.min(context.node.memory.portion(Pool::Compaction))
 }
 
 /// Bytes per second. `None` for no limit, which as in Kafka a negative value means too.
 #[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "the cast saturates")]
 fn rate(context: &Context) -> Option<u64> {
-    let rate = context.settings.values.f64("log.cleaner.io.max.bytes.per.second");
+    let rate = context.settings.get(setting!("log.cleaner.io.max.bytes.per.second"));
     (rate >= 0.0).then_some((rate as u64).max(1)).filter(|rate| *rate < u64::MAX)
 }
 

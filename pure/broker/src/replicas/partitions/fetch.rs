@@ -47,7 +47,7 @@ impl Replicas {
         let mut slice = match replica.read(now, &read) {
             Ok(slice) => slice,
             Err(failure) if failure.code == ErrorCode::OFFSET_MOVED_TO_TIERED_STORAGE && read.fetcher.is_none() => {
-                let until = now.at.plus_ms(context.settings.unsigned("remote.fetch.max.wait.ms"));
+                let until = now.at.plus_ms(context.settings.unsigned(setting!("remote.fetch.max.wait.ms")));
                 return self.read_remote(context, partition, PartitionOp::Fetch(read), until, to);
             }
             Err(failure) => {

@@ -152,8 +152,10 @@ impl Replicas {
                 PartitionOp::ListOffset { spec: OffsetSpec::At(_), .. }
                     if replica.log().is_some_and(Log::has_remote_records) =>
                 {
-                    let until =
-                        context.now.at.plus_ms(context.settings.unsigned("remote.list.offsets.request.timeout.ms"));
+                    let until = context
+                        .now
+                        .at
+                        .plus_ms(context.settings.unsigned(setting!("remote.list.offsets.request.timeout.ms")));
                     self.read_remote(context, partition, op, until, to)
                 }
                 PartitionOp::ListOffset { spec, .. } | PartitionOp::ListSegmentOffsets { spec, .. }

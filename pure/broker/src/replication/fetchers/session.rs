@@ -337,7 +337,7 @@ impl Session {
     }
 
     fn back_off(&mut self, context: &mut Context) {
-        let backoff_ms = context.settings.unsigned("replica.fetch.backoff.ms").clamp(1, BACKOFF_MAX_MS);
+        let backoff_ms = context.settings.unsigned(setting!("replica.fetch.backoff.ms")).clamp(1, BACKOFF_MAX_MS);
         let until = context.now.at.plus_ms(backoff_ms);
         (self.id, self.phase) = (None, Phase::BackingOff { until });
         context.set_timer(until, Deadline::Fetchers);

@@ -43,7 +43,7 @@ impl Throttler<'_> {
         }
         let Some(mutation) = self.mutation(slot) else { return call };
         let (image, now, is_strict) = (self.context.image.clone(), self.context.now.at, mutation.is_strict());
-        let default = u64::try_from(self.context.settings.values.i64("num.partitions")).unwrap_or(1);
+        let default = u64::try_from(self.context.settings.get(setting!("num.partitions"))).unwrap_or(1);
         let mut wait_us = 0;
         let mut is_refused = |partitions: u64| {
             let wait = self.quotas.mutate(image.quotas(), now, &mutation.client, partitions, is_strict);

@@ -17,6 +17,7 @@ use crate::interface::node::EffectiveSettings;
 use crate::requests::Request;
 use crate::requests::authorizer::Requester;
 use crate::requests::cache::Cache;
+use metadata::config::Setting;
 use metadata::quotas::{Counters, Limit, Quotas as Limits, Share};
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::net::IpAddr;
@@ -49,9 +50,8 @@ struct Windows {
 }
 
 impl Windows {
-    fn of(settings: &EffectiveSettings, prefix: &str) -> Windows {
-        let given = settings.unsigned(&format!("{prefix}.window.num")).max(1);
-        let seconds = settings.unsigned(&format!("{prefix}.window.size.seconds")).max(1);
+    fn of(settings: &EffectiveSettings, number_and_seconds: [Setting<i64>; 2]) -> Windows {
+        let [given, seconds] = number_and_seconds.map(|setting| settings.unsigned(setting).max(1));
         let count = given.min(WINDOWS_MAX);
         Windows { count, us: given.saturating_mul(seconds).saturating_mul(1_000_000) / count }
     }
@@ -89,9 +89,12 @@ pub(crate) struct Quotas {
 impl Quotas {
     pub fn new(settings: &EffectiveSettings) -> Quotas {
         Quotas {
-            rates: Windows::of(settings, "quota"),
-            mutations: Windows::of(settings, "controller.quota"),
-            short_us: settings.unsigned("quota.window.size.seconds").saturating_mul(1_000_000),
+            rates: Windows::of(settings, [setting!("quota.window.num"), setting!("quota.window.size.seconds")]),
+            mutations: Windows::of(
+                settings,
+                [setting!("controller.quota.window.num"), setting!("controller.quota.window.size.seconds")],
+            ),
+            short_us: settings.unsigned(setting!("quota.window.size.seconds")).saturating_mul(1_000_000),
             limits: Limits::default(),
             known: Cache::default(),
             timed: None,

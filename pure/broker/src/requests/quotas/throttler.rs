@@ -79,7 +79,7 @@ impl Throttler<'_> {
             true => 0,
             false => self.quotas.connect(limits, now, (peer.address.ip(), &peer.requester.host)),
         };
-        let rate = self.context.settings.values.i64("max.connection.creation.rate");
+        let rate = self.context.settings.get(setting!("max.connection.creation.rate"));
         let is_between_brokers = node.listeners.len() > 1
             && node.listeners.iter().any(|listener| listener.name == node.inter_broker && listener.is_at(peer.local));
         let of_all = match u32::try_from(rate) {

@@ -9,6 +9,7 @@ mod network;
 use crate::remote_storage::bucket::TestBucket;
 use crate::schema_validation::FakeRegistry;
 use broker::in_memory::{self, Driver, Hold};
+use broker::setting;
 use broker::{BootError, ConnId, HealthIssue, Input, Listener, MetricsSnapshot, Missing, Settings, Start, Ticket};
 use bytes::Bytes;
 use log::MemoryDisk;
@@ -209,7 +210,7 @@ impl Brokers {
 
     /// Those in `listeners`, or the default one.
     fn listeners(&self, at: usize, settings: &Settings) -> Vec<Listener> {
-        if !settings.is_set("listeners") {
+        if !settings.has(setting!("listeners")) {
             let port = if self.is_single { PORT } else { FIRST_PORT + u16::try_from(at).expect("few nodes") };
             return vec![in_memory::listener("localhost", port)];
         }
@@ -218,7 +219,7 @@ impl Brokers {
             let (host, port) = address.rsplit_once(':').expect("HOST:PORT");
             Listener { name: Text::from(name), ..in_memory::listener(host, port.parse().expect("a port")) }
         };
-        settings.list("listeners").iter().map(read).collect()
+        settings.get(setting!("listeners")).iter().map(read).collect()
     }
 
     /// Starts a clean shutdown of a broker.

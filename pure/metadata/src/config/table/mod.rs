@@ -18,6 +18,7 @@ mod topic;
 use super::ResourceKind;
 use super::definition::{Definition, Impact, Reason, long};
 pub use non_broker::NON_BROKER;
+pub use topic::SYNONYMS;
 
 /// Configurations of the broker, by subject.
 pub const BROKER: &[&[Definition]] = &[
@@ -31,9 +32,16 @@ pub const BROKER: &[&[Definition]] = &[
     tiering::TABLE,
     schema_registry::TABLE,
 ];
-pub const TOPIC: &[&[Definition]] = &[topic::TABLE];
-pub const GROUP: &[&[Definition]] = &[group::TABLE];
-pub const CLIENT_METRICS: &[&[Definition]] = &[client_metrics::TABLE];
+
+pub const fn of(resource: ResourceKind) -> &'static [&'static [Definition]] {
+    match resource {
+        ResourceKind::Broker => BROKER,
+        ResourceKind::Topic => &[topic::TABLE],
+        ResourceKind::Group => &[group::TABLE],
+        ResourceKind::ClientMetrics => &[client_metrics::TABLE],
+        ResourceKind::BrokerLogger => &[],
+    }
+}
 
 /// Settings of Kafka 3.9 that 4.0 removed. They are not accepted, but a migration must report them.
 pub const REMOVED: &[(ResourceKind, Definition)] = &[

@@ -1,6 +1,7 @@
 //! Topic settings. An unset one falls back to its broker synonym in `SYNONYMS`.
 
 use super::super::definition::{Definition, NULL, Valid, boolean, double, int, list, long, string};
+use super::super::topic::{BrokerSynonym, hours, milliseconds, minutes, same};
 use super::{CODECS, COPY_LAG, POLICIES, TIMESTAMP_TYPES};
 use crate::schema_validation;
 
@@ -123,4 +124,43 @@ pub const TABLE: &[Definition] = &[
     boolean(schema_validation::VALUE_PAYLOAD, "false")
         .doc("As confluent.value.schema.validation, and the value must also decode with its schema.")
         .internal(),
+];
+
+/// The broker settings that an unset topic config falls back to. The first that has a value wins.
+pub const SYNONYMS: &[(&str, &[BrokerSynonym])] = &[
+    ("cleanup.policy", &[same("log.cleanup.policy")]),
+    ("compression.gzip.level", &[same("compression.gzip.level")]),
+    ("compression.lz4.level", &[same("compression.lz4.level")]),
+    ("compression.type", &[same("compression.type")]),
+    ("compression.zstd.level", &[same("compression.zstd.level")]),
+    ("delete.retention.ms", &[same("log.cleaner.delete.retention.ms")]),
+    ("file.delete.delay.ms", &[same("log.segment.delete.delay.ms")]),
+    ("flush.messages", &[same("log.flush.interval.messages")]),
+    ("flush.ms", &[same("log.flush.interval.ms"), same("log.flush.scheduler.interval.ms")]),
+    ("index.interval.bytes", &[same("log.index.interval.bytes")]),
+    ("local.retention.bytes", &[same("log.local.retention.bytes")]),
+    ("local.retention.ms", &[same("log.local.retention.ms")]),
+    ("max.compaction.lag.ms", &[same("log.cleaner.max.compaction.lag.ms")]),
+    ("max.decompressed.message.bytes", &[same("max.decompressed.message.bytes")]),
+    ("max.message.bytes", &[same("message.max.bytes")]),
+    ("message.timestamp.after.max.ms", &[same("log.message.timestamp.after.max.ms")]),
+    ("message.timestamp.before.max.ms", &[same("log.message.timestamp.before.max.ms")]),
+    ("message.timestamp.type", &[same("log.message.timestamp.type")]),
+    ("min.cleanable.dirty.ratio", &[same("log.cleaner.min.cleanable.ratio")]),
+    ("min.compaction.lag.ms", &[same("log.cleaner.min.compaction.lag.ms")]),
+    ("min.insync.replicas", &[same("min.insync.replicas")]),
+    ("preallocate", &[same("log.preallocate")]),
+    ("remote.copy.lag.bytes", &[same("log.remote.copy.lag.bytes")]),
+    ("remote.copy.lag.ms", &[same("log.remote.copy.lag.ms")]),
+    ("retention.bytes", &[same("log.retention.bytes")]),
+    (
+        "retention.ms",
+        &[milliseconds("log.retention.ms"), minutes("log.retention.minutes"), hours("log.retention.hours")],
+    ),
+    ("segment.bytes", &[same("log.segment.bytes")]),
+    ("segment.index.bytes", &[same("log.index.size.max.bytes")]),
+    ("segment.jitter.ms", &[same("log.roll.jitter.ms"), hours("log.roll.jitter.hours")]),
+    ("segment.ms", &[same("log.roll.ms"), hours("log.roll.hours")]),
+    ("unclean.leader.election.enable", &[same("unclean.leader.election.enable")]),
+    ("vltava.remote.backup.enable", &[same("vltava.log.remote.backup.enable")]),
 ];

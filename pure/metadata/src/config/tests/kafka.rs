@@ -20,7 +20,7 @@ fn is_java_specific(name: &str, value: &str) -> bool {
 
 /// The cleaner's threads share a buffer, so their number is validated here too.
 fn is_pool(name: &str) -> bool {
-    kafka_reconfiguration::THREAD_POOLS.contains(&name) && name != "log.cleaner.threads"
+    kafka_reconfiguration::THREAD_POOLS.iter().any(|pool| pool.name == name) && name != "log.cleaner.threads"
 }
 
 fn refusal(kind: &str, name: &str, value: &str) -> Option<String> {

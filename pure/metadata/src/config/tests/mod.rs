@@ -214,11 +214,11 @@ fn settings_are_read_by_type() {
     let settings = Settings::read(given).expect("valid");
     assert_eq!(settings.node_id().0, 7);
     assert_eq!(Settings::default().node_id().0, 1);
-    assert_eq!(settings.optional_i64("log.retention.ms"), None);
-    assert_eq!(settings.list("listeners"), [Text::from("PLAINTEXT://:9092")]);
-    assert!(settings.boolean("auto.create.topics.enable"));
-    assert!((settings.f64("log.cleaner.min.cleanable.ratio") - 0.5).abs() < 1e-9);
-    assert_eq!(settings.text("broker.rack"), None);
+    assert_eq!(settings.get(setting!("log.retention.ms")), None);
+    assert_eq!(settings.get(setting!("listeners")), [Text::from("PLAINTEXT://:9092")]);
+    assert!(settings.get(setting!("auto.create.topics.enable")));
+    assert!((settings.get(setting!("log.cleaner.min.cleanable.ratio")) - 0.5).abs() < 1e-9);
+    assert_eq!(settings.get(setting!("broker.rack")), None);
     assert_eq!(settings.inactive().map(|(name, _)| name).collect::<Vec<_>>(), ["ssl.protocol"]);
     let config = TopicConfig::effective(&settings, &Overrides::new());
     assert_eq!((config.retention_ms, config.cleanup_policy.compact), (86_400_000, true));
@@ -228,6 +228,7 @@ fn settings_are_read_by_type() {
 
 #[test]
 #[should_panic(expected = "no configuration is called log.retention")]
+#[expect(deprecated, reason = "released programs call it")]
 fn a_name_that_does_not_exist_panics() {
     let _ = Settings::default().i64("log.retention");
 }
@@ -425,4 +426,15 @@ fn all_configs_except_internal_ones_are_described() {
     assert_eq!(count(ResourceKind::Group, "g"), 24);
     assert_eq!(count(ResourceKind::BrokerLogger, "1"), 0);
     assert!(count(ResourceKind::Broker, "1") > 300);
+}
+
+#[test]
+#[expect(deprecated, reason = "released programs call them")]
+fn the_getters_of_earlier_releases_read_by_name() {
+    let settings = Settings::read([("broker.rack", "a"), ("log.retention.ms", "5")]).expect("valid");
+    assert_eq!((settings.i64("log.retention.ms"), settings.optional_i64("num.partitions")), (5, Some(1)));
+    assert_eq!(settings.optional_i64("log.roll.ms"), None);
+    assert_eq!(settings.text("broker.rack"), Some(&Text::from("a")));
+    assert_eq!(settings.list("log.cleanup.policy"), [Text::from("delete")]);
+    assert!(settings.boolean("delete.topic.enable") && settings.f64("log.cleaner.min.cleanable.ratio") > 0.4);
 }

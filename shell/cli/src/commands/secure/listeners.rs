@@ -2,6 +2,7 @@
 
 use super::directory::Properties;
 use server::config::{Address, Config, Listener};
+use server::setting;
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 use terminal::error::CliError;
@@ -58,14 +59,15 @@ pub fn secure(settings: &mut Properties, config: &Config, host: Option<&String>,
     settings
         .replace("inter.broker.listener.name", inter_broker(config).map(|listener| rename(&listener.name)).as_deref());
     // A broker connects to the controller listener even if it has none.
-    let controllers = config.settings.list("controller.listener.names").iter().map(|name| name.to_ascii_uppercase());
+    let controllers =
+        config.settings.get(setting!("controller.listener.names")).iter().map(|name| name.to_ascii_uppercase());
     if let Some(peer) = config.peer.as_ref().filter(|peer| !controllers.clone().any(|name| name == peer.name)) {
         settings.set("controller.listener.names", &peer.name);
     }
     let names: BTreeSet<String> = all().map(|listener| rename(&listener.name)).chain(controllers).collect();
     let map: Vec<String> = names.iter().map(|name| format!("{name}:SASL_SSL")).collect();
     settings.set("listener.security.protocol.map", &map.join(","));
-    if let Some(name) = config.settings.text(REGISTRY_LISTENER) {
+    if let Some(name) = config.settings.get(setting!(REGISTRY_LISTENER)) {
         settings.replace(REGISTRY_LISTENER, Some(&rename(&name.to_ascii_uppercase())));
     }
     // The HTTP port has no authentication by default.
@@ -95,7 +97,8 @@ fn advertised(config: &Config, host: &str) -> Vec<(String, Address)> {
 }
 
 fn configured(config: &Config) -> Vec<(String, Address)> {
-    let entries = config.settings.list("advertised.listeners").iter().filter_map(|entry| entry.split_once("://"));
+    let entries =
+        config.settings.get(setting!("advertised.listeners")).iter().filter_map(|entry| entry.split_once("://"));
     entries.filter_map(|(name, address)| Some((name.to_ascii_uppercase(), Address::parse(address).ok()?))).collect()
 }
 

@@ -14,6 +14,7 @@ use directory::{CA, CA_KEY, CERTIFICATE, Directory, JAVA_CLIENT, LIBRDKAFKA_CLIE
 use server::acl::OPTIONAL;
 use server::config::{Config, Options};
 use server::logging::Format;
+use server::setting;
 use std::path::{Path, PathBuf};
 use terminal::error::CliError;
 use terminal::output::{shell_words, write_out};
@@ -290,11 +291,12 @@ impl Secure {
 fn warnings(config: &Config, generated: &Properties) -> String {
     const ALLOW_EVERYONE: &str = "allow.everyone.if.no.acl.found";
     let kept = generated.get(SUPER_USERS).unwrap_or_default();
-    let before = config.settings.text(SUPER_USERS).map_or("", |users| users.as_str()).split(';').map(str::trim);
+    let before =
+        config.settings.get(setting!(SUPER_USERS)).map_or("", |users| users.as_str()).split(';').map(str::trim);
     let dropped = before.filter(|user| !user.is_empty() && !kept.split(';').any(|known| known.trim() == *user));
     let mut warnings: Vec<String> =
         dropped.map(|user| format!("Warning: {user} is no longer in {SUPER_USERS}.\n")).collect();
-    if config.settings.boolean(ALLOW_EVERYONE) {
+    if config.settings.get(setting!(ALLOW_EVERYONE)) {
         warnings.push(format!(
             "Warning: with {ALLOW_EVERYONE}=true, every user can change ACLs and the password of {ADMIN} until the cluster \
              resource has an ACL. Remove the setting from {SERVER}.\n"

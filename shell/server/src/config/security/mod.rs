@@ -77,7 +77,7 @@ pub fn secure(
     if !problems.is_empty() {
         return Err(problems);
     }
-    if settings.boolean(OPTIONAL) && !listeners.iter().any(|listener| listener.door.tls.is_some()) {
+    if settings.get(setting!(OPTIONAL)) && !listeners.iter().any(|listener| listener.door.tls.is_some()) {
         return Err(vec![format!("{OPTIONAL}=true requires a TLS listener: add one, or remove the setting")]);
     }
     // A plaintext controller listener must not admit clients that the secured listeners would reject.
@@ -89,8 +89,9 @@ pub fn secure(
         peer.door.gate = Some(Arc::new(ListenerSecurity { is_for_controllers: true, ..ListenerSecurity::default() }));
     }
     // Ignore the default value, with which a node that has only secured listeners would connect in plaintext.
-    let is_named = settings.is_set("controller.listener.names");
-    let named = settings.list("controller.listener.names").first().filter(|_| is_named).map(|name| normal(name));
+    let is_named = settings.has(setting!("controller.listener.names"));
+    let named =
+        settings.get(setting!("controller.listener.names")).first().filter(|_| is_named).map(|name| normal(name));
     let controllers = match (&peer, named) {
         (Some(peer), _) => Some(endpoint(peer)),
         (None, Some(name)) => {
@@ -129,7 +130,7 @@ pub fn secure(
             }
         }
         if protocol.is_tls() {
-            match tls::Client::new(&|name| listener_settings.text(name), settings.boolean(OPTIONAL)) {
+            match tls::Client::new(&|name| listener_settings.text(name), settings.get(setting!(OPTIONAL))) {
                 Ok(client) => drop(outward.link_tls.insert(side, client)),
                 Err(why) => problems.push(format!("TLS for connections to other nodes on listener {name}: {why}")),
             }
@@ -175,13 +176,13 @@ pub fn door(
         None => token_validator(settings),
     };
     let gate = protocol.is_sasl().then(|| settings.gate(judge)).transpose()?.map(Arc::new);
-    let is_ajar = tls.is_some() && settings.settings.boolean(OPTIONAL);
+    let is_ajar = tls.is_some() && settings.settings.get(setting!(OPTIONAL));
     Ok(ListenerAccess { tls, gate, is_ajar, policy: None })
 }
 
 /// A listener's protocol in `listener.security.protocol.map`, which has already been validated.
 pub fn mapped(settings: &Settings, name: &str) -> Option<SecurityProtocol> {
-    let map = settings.text("listener.security.protocol.map").map_or("", |map| map.as_str());
+    let map = settings.get(setting!("listener.security.protocol.map")).map_or("", |map| map.as_str());
     let mut pairs = map.split(',').filter_map(|pair| pair.trim().rsplit_once(':'));
     pairs.find(|(known, _)| normal(known) == name).and_then(|(_, protocol)| SecurityProtocol::named(protocol.trim()))
 }

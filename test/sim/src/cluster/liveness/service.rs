@@ -5,6 +5,7 @@ use super::sickness::Sickness;
 use super::{FAST_PACE_MS, Liveness};
 use crate::actors::liveness::{Service, Visit, Visitor};
 use crate::cluster::{OFFSETS, node, session_ms};
+use broker::setting;
 use client::{GroupProtocol, TopicPartition};
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -46,7 +47,7 @@ impl Liveness {
 
     /// The controller that takes over begins a new session. A follower's lag is checked every half of its limit.
     fn bound_ms(&self) -> u64 {
-        let lag_ms = self.world.processes[0].program.settings.i64("replica.lag.time.max.ms").unsigned_abs();
+        let lag_ms = self.world.processes[0].program.settings.get(setting!("replica.lag.time.max.ms")).unsigned_abs();
         let may_lag = self.sick.iter().any(|sick| sick.sickness.may_heartbeat());
         MARGIN_MS + 2 * session_ms(&self.world) + if may_lag { lag_ms * 3 / 2 } else { 0 }
     }
