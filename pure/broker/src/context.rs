@@ -20,6 +20,7 @@ use metadata::{GroupProtocol, Image, Refused};
 use sasl::{Digest, Nonces};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::task::Poll::{self, Pending, Ready};
 use types::{Instant, NodeId, Now, Rng, ShardId, Text, Timestamp, TopicPartition};
 
 pub(crate) struct Context {
@@ -405,8 +406,14 @@ impl Context {
     }
 
     /// The outcome of an operation that completed while it was being started.
-    pub fn take_done(&mut self, to: ReplyTo) -> Option<Outcome> {
-        let at = self.done.iter().position(|(other, _)| *other == to)?;
-        Some(self.done.swap_remove(at).1)
+    pub fn take_done(&mut self, to: ReplyTo) -> Poll<Outcome> {
+        self.done.iter().position(|(other, _)| *other == to).map_or(Pending, |at| Ready(self.done.swap_remove(at).1))
+    }
+
+    /// Queues the outcome of an operation that had to wait, unless it waits again.
+    pub fn reply(&mut self, to: ReplyTo, outcome: Poll<Outcome>) {
+        if let Ready(outcome) = outcome {
+            self.done.push((to, outcome));
+        }
     }
 }

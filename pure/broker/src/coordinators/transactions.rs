@@ -14,6 +14,7 @@ use coordinator::transaction::command::AddPartitions;
 use coordinator::transaction::{Command, Coordinator, NamedPartition, Next, Reply};
 use metadata::names::TRANSACTION_STATE;
 use std::collections::VecDeque;
+use std::task::Poll::{self, Pending, Ready};
 use types::{ErrorCode, Instant, PartitionIndex, Text, Timestamp, TopicPartition};
 use wire::add_partitions_to_txn_request::{AddPartitionsToTxnTopic, AddPartitionsToTxnTransaction};
 use wire::{AddPartitionsToTxnRequest, AddPartitionsToTxnResponse};
@@ -101,7 +102,7 @@ impl Transactions {
         partition: PartitionIndex,
         command: Command,
         to: ReplyTo,
-    ) -> Option<Outcome> {
+    ) -> Poll<Outcome> {
         if matches!(command, Command::AddPartitions(_) | Command::Verify(_))
             && leader_of::<Coordinator>(context, partition).is_some_and(|leader| leader != context.node.id)
         {
@@ -116,7 +117,7 @@ impl Transactions {
         {
             // A partition that is missing when the transaction ends counts as deleted and gets no marker, so it must
             // exist now.
-            return Some(Outcome::refused(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, ""));
+            return Ready(Outcome::refused(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, ""));
         }
         let outcome = self.host.perform(context, replicas, partition, command, to);
         self.begin_marking(context, replicas);
@@ -216,16 +217,16 @@ impl Transactions {
     }
 
     /// Sends AddPartitionsToTxn to a coordinator on another node, to add or to verify partitions.
-    fn send_to_coordinator(&mut self, context: &mut Context, pending: PendingRpc) -> Option<Outcome> {
+    fn send_to_coordinator(&mut self, context: &mut Context, pending: PendingRpc) -> Poll<Outcome> {
         let leader = leader_of::<Coordinator>(context, pending.partition);
         let Some(to) = leader.and_then(|leader| context.broker_address(leader)) else {
-            return Some(Outcome::refused(
+            return Ready(Outcome::refused(
                 ErrorCode::COORDINATOR_NOT_AVAILABLE,
                 "the transaction coordinator's partition has no leader",
             ));
         };
         let (Command::AddPartitions(add) | Command::Verify(add)) = &pending.command else {
-            return Some(Outcome::refused(ErrorCode::NOT_COORDINATOR, ""));
+            return Ready(Outcome::refused(ErrorCode::NOT_COORDINATOR, ""));
         };
         let request = request(add, matches!(pending.command, Command::Verify(_)));
         let rpc = Rpc {
@@ -240,7 +241,7 @@ impl Transactions {
             transactions.on_response(context, pending, decode_result::<AddPartitionsToTxnRequest>(result));
         });
         self.events.push_back(Event::SendRpc { encoded, then });
-        None
+        Pending
     }
 
     fn on_response(
@@ -272,9 +273,8 @@ impl Transactions {
     pub(crate) fn retry_requests(&mut self, context: &mut Context) {
         for pending in std::mem::take(&mut self.retries) {
             let to = pending.to;
-            if let Some(outcome) = self.send_to_coordinator(context, pending) {
-                context.done.push((to, outcome));
-            }
+            let outcome = self.send_to_coordinator(context, pending);
+            context.reply(to, outcome);
         }
     }
 }

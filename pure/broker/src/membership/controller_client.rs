@@ -18,6 +18,7 @@ use metadata::controller::{
 use metadata::{Broker, Image, Refused, upgrade};
 use replica::IsrProposal;
 use std::collections::BTreeMap;
+use std::task::Poll::{self, Pending, Ready};
 use types::{ErrorCode, LeaderEpoch, NodeId, PartitionIndex, ProducerId, Text, TopicId, TopicPartition, Uuid};
 use wire::alter_partition_request::{BrokerState, PartitionData, TopicData};
 use wire::assign_replicas_to_dirs_request::{
@@ -48,22 +49,22 @@ impl Membership {
         context: &mut Context,
         shard_op: ControllerOp,
         to: ReplyTo,
-    ) -> Option<Outcome> {
+    ) -> Poll<Outcome> {
         if self.controller_address().is_none() {
-            return Some(Outcome::refused(ErrorCode::NOT_CONTROLLER, "there is no active controller"));
+            return Ready(Outcome::refused(ErrorCode::NOT_CONTROLLER, "there is no active controller"));
         }
         let is_kafka = |id| context.image.is_kafka_broker(id);
         match shard_op {
             // Kafka's brokers look for the active controller only after this error.
             ControllerOp::Register { broker, .. } if !broker.is_vltava() => {
-                return Some(refusal(ErrorCode::NOT_CONTROLLER));
+                return Ready(refusal(ErrorCode::NOT_CONTROLLER));
             }
             ControllerOp::Decide(
                 Command::Heartbeat(Heartbeat { broker, .. })
                 | Command::AllocateProducerIds { broker, .. }
                 | Command::AssignReplicasToDirs { broker, .. },
             ) if broker != context.node.id && is_kafka(broker) => {
-                return Some(refusal(ErrorCode::NOT_CONTROLLER));
+                return Ready(refusal(ErrorCode::NOT_CONTROLLER));
             }
             ControllerOp::Register { broker, last_stop }
                 if context.given.has(setting!("controller.listener.names")) =>
@@ -86,7 +87,7 @@ impl Membership {
             | ControllerOp::AlterMaintenance(_)
                 if self.controller().is_some_and(|id| context.image.is_kafka_controller(id)) =>
             {
-                return Some(refusal(ErrorCode::UNSUPPORTED_VERSION));
+                return Ready(refusal(ErrorCode::UNSUPPORTED_VERSION));
             }
             ControllerOp::Decide(Command::ReportLogs { broker, epoch, reports, .. }) => {
                 let logs = reports.into_iter().map(reported_log).collect();
@@ -96,7 +97,7 @@ impl Membership {
             }
             // A forwarded report would look newer than it is.
             ControllerOp::ReportUploads(report) if report.broker != context.node.id => {
-                return Some(refusal(ErrorCode::NOT_CONTROLLER));
+                return Ready(refusal(ErrorCode::NOT_CONTROLLER));
             }
             ControllerOp::ReportUploads(UploadReport { broker, wall, partitions }) => {
                 let partitions = partitions.iter().map(reported_uploads).collect();
@@ -114,7 +115,7 @@ impl Membership {
                 });
             }
             ControllerOp::ReportLoad(report) if report.broker != context.node.id => {
-                return Some(refusal(ErrorCode::NOT_CONTROLLER));
+                return Ready(refusal(ErrorCode::NOT_CONTROLLER));
             }
             ControllerOp::ReportLoad(report) => {
                 self.call_controller(context, RpcChannel::Reports, 0, &reported_load(&report), to, |response| {
@@ -122,7 +123,7 @@ impl Membership {
                 });
             }
             ControllerOp::ReportCondition(report) if report.broker != context.node.id => {
-                return Some(refusal(ErrorCode::NOT_CONTROLLER));
+                return Ready(refusal(ErrorCode::NOT_CONTROLLER));
             }
             ControllerOp::ReportCondition(report) => {
                 self.call_controller(context, RpcChannel::Conditions, 0, &reported_condition(report), to, |response| {
@@ -132,7 +133,7 @@ impl Membership {
             ControllerOp::AlterMaintenance(request) => {
                 self.call_controller(context, RpcChannel::Reports, 0, &maintenance_request(request), to, reserved);
             }
-            ControllerOp::DescribeQuorum if self.quorum().is_none() => return Some(self.describe_quorum(context)),
+            ControllerOp::DescribeQuorum if self.quorum().is_none() => return Ready(self.describe_quorum(context)),
             ControllerOp::DescribeQuorum => {
                 self.call_controller(context, RpcChannel::Reports, 1, &describe_request(), to, described_quorum);
             }
@@ -152,9 +153,9 @@ impl Membership {
             }
             ControllerOp::CreateInternal(topics) => self.create_topics(context, topics, to),
             // Client requests are forwarded unchanged. One that gets here started before the controller changed.
-            ControllerOp::Decide(_) => return Some(Outcome::refused(ErrorCode::NOT_CONTROLLER, "")),
+            ControllerOp::Decide(_) => return Ready(Outcome::refused(ErrorCode::NOT_CONTROLLER, "")),
         }
-        None
+        Pending
     }
 
     pub(super) fn alter_partition(

@@ -40,7 +40,7 @@ impl Membership {
         }
         let record = record(context, incarnation, endpoint);
         if self.is_active_controller(context) {
-            self.decide(context, &Command::RegisterController(Box::new(record)), None);
+            self.decide(context, &Command::RegisterController(Box::new(record)));
             return self.drive_quorum(context);
         }
         let Some(to) = &self.controller_address() else { return };

@@ -14,6 +14,7 @@ use crate::membership::{Event, Membership, RpcCallback};
 use crate::probe::outdated_kafka;
 use crate::raft::{self, Rpc as RaftRpc, progress};
 use quorum::{Call, Input, LeaderView, Output as QuorumOutput, Peer, Request};
+use std::task::Poll::{self, Ready};
 use types::ErrorCode;
 use wire::{ApiKey, FetchRequest, VoteRequest};
 
@@ -22,16 +23,16 @@ const TIMEOUT_MS: u64 = 5_000;
 
 impl Membership {
     /// Handles a quorum request from a node or a tool.
-    pub(crate) fn perform_quorum(&mut self, context: &mut Context, request: Request, to: ReplyTo) -> Option<Outcome> {
+    pub(crate) fn perform_quorum(&mut self, context: &mut Context, request: Request, to: ReplyTo) -> Poll<Outcome> {
         let (now, token) = (context.now, context.next_id());
         let Some(controller_host) = &mut self.controller_host else {
-            return Some(Outcome::refused(ErrorCode::NOT_CONTROLLER, ""));
+            return Ready(Outcome::refused(ErrorCode::NOT_CONTROLLER, ""));
         };
         let Some(quorum) = controller_host.store.quorum() else {
-            return Some(Outcome::refused(ErrorCode::UNSUPPORTED_VERSION, "the cluster's metadata is in ZooKeeper"));
+            return Ready(Outcome::refused(ErrorCode::UNSUPPORTED_VERSION, "the cluster's metadata is in ZooKeeper"));
         };
         if request.call == progress::READ {
-            return Some(Outcome::Quorum(Box::new(progress::read(quorum))));
+            return Ready(Outcome::Quorum(Box::new(progress::read(quorum))));
         }
         quorum.handle(now, Input::Request { token, request });
         controller_host.quorum_requests.insert(token, to);

@@ -11,6 +11,7 @@ use crate::replicas::{Event, Replicas};
 use log::Disk;
 use metadata::names;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::task::Poll::Ready;
 use types::{Instant, TopicPartition};
 
 const POLL_MS: u64 = 2;
@@ -191,7 +192,7 @@ impl Replicas {
         self.backpressure.uncount(partition);
         self.held.remove(to);
         self.apply_now(context, partition);
-        if let Some(outcome) = self.perform_partition(context, partition, op, to) {
+        if let Ready(outcome) = self.perform_partition(context, partition, op, to) {
             context.done.push((to, outcome));
         }
     }

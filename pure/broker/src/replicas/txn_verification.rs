@@ -6,6 +6,7 @@ use crate::interface::ConnId;
 use crate::interface::operation::{Acknowledge, Outcome, ReplyTo};
 use bytes::Bytes;
 use std::collections::BTreeMap;
+use std::task::Poll::{self, Pending, Ready};
 use types::{ErrorCode, Instant, ProducerId, TopicPartition};
 
 /// The most requests of one producer that queue behind a verification. Idempotent producers have five in flight.
@@ -57,14 +58,14 @@ impl TxnVerifications {
     }
 
     /// Queues records behind the verification. Returns an error if the queue is full.
-    pub fn wait(&mut self, partition: TopicPartition, producer: ProducerId, waiting: Queued) -> Option<Outcome> {
-        let verification = self.0.get_mut(&(partition, producer))?;
+    pub fn wait(&mut self, partition: TopicPartition, producer: ProducerId, waiting: Queued) -> Poll<Outcome> {
+        let verification = self.0.get_mut(&(partition, producer)).expect("the caller has found it open");
         if verification.queued.len() >= QUEUED_MAX {
             let message = "too many requests from this producer are waiting for transaction verification";
-            return Some(Outcome::refused(ErrorCode::NOT_ENOUGH_REPLICAS, message));
+            return Ready(Outcome::refused(ErrorCode::NOT_ENOUGH_REPLICAS, message));
         }
         verification.queued.push(waiting);
-        None
+        Pending
     }
 
     /// Ends a verification. Returns its connection and the requests that queued behind it.

@@ -209,7 +209,7 @@ impl Shard {
             }
             None => {}
         }
-        self.membership.decide(context, &Command::SetDemotion { broker, demotion }, None);
+        self.membership.decide(context, &Command::SetDemotion { broker, demotion });
     }
 
     fn end_completed_maintenance(&mut self) {
@@ -229,7 +229,7 @@ impl Shard {
                     continue;
                 };
             self.context.log_about(LogFields::broker(node), level, format!("the maintenance of node {node} {outcome}"));
-            self.membership.decide(&mut self.context, &Command::EndMaintenance { node }, None);
+            self.membership.decide(&mut self.context, &Command::EndMaintenance { node });
         }
     }
 }

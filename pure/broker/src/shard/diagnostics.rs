@@ -6,6 +6,7 @@ use crate::interface::rpc::{Address, Rpc, RpcChannel, RpcError};
 use crate::interface::{Output, Ticket};
 use crate::shard::{Shard, shareable_settings};
 use std::collections::{BTreeMap, BTreeSet};
+use std::task::Poll::{self, Pending, Ready};
 use types::{ErrorCode, NodeId};
 use wire::{ApiKey, ApiVersionsRequest, DescribeDiagnosticsRequest, DescribeDiagnosticsResponse, own_apis};
 
@@ -17,12 +18,12 @@ const TIMEOUT_MS: u64 = 15_000;
 const API_VERSIONS: i16 = 3;
 
 /// The requests that wait for the shell or for another node.
-pub(super) type Pending = BTreeMap<Ticket, ReplyTo>;
+pub(super) type Waiting = BTreeMap<Ticket, ReplyTo>;
 
 impl Shard {
-    pub(super) fn diagnose(&mut self, node: NodeId, to: ReplyTo) -> Option<Outcome> {
+    pub(super) fn diagnose(&mut self, node: NodeId, to: ReplyTo) -> Poll<Outcome> {
         if self.diagnoses.len() >= PENDING_MAX {
-            return Some(Outcome::refused(
+            return Ready(Outcome::refused(
                 ErrorCode::THROTTLING_QUOTA_EXCEEDED,
                 "other diagnostics are being gathered",
             ));
@@ -34,10 +35,10 @@ impl Shard {
             self.probe_for_diagnostics(ticket, address);
         } else {
             let message = format!("node {node} is neither an unfenced Vltava broker nor a Vltava voter");
-            return Some(Outcome::refused(ErrorCode::BROKER_NOT_AVAILABLE, message));
+            return Ready(Outcome::refused(ErrorCode::BROKER_NOT_AVAILABLE, message));
         }
         self.diagnoses.insert(ticket, to);
-        None
+        Pending
     }
 
     pub(super) fn diagnosed(&mut self, ticket: Ticket, diagnostics: Diagnostics) {

@@ -4,19 +4,23 @@ use crate::interface::operation::{Outcome, ReplyTo};
 use crate::interface::{Output, Ticket};
 use crate::shard::Shard;
 use bytes::Bytes;
+use std::task::Poll::{self, Pending, Ready};
 use types::ErrorCode;
 
 const PENDING_MAX: usize = 64;
 
 impl Shard {
-    pub(super) fn query_mirror(&mut self, query: Bytes, may_alter: bool, to: ReplyTo) -> Option<Outcome> {
+    pub(super) fn query_mirror(&mut self, query: Bytes, may_alter: bool, to: ReplyTo) -> Poll<Outcome> {
         if self.mirror_queries.len() >= PENDING_MAX {
-            return Some(Outcome::refused(ErrorCode::THROTTLING_QUOTA_EXCEEDED, "too many mirror queries are running"));
+            return Ready(Outcome::refused(
+                ErrorCode::THROTTLING_QUOTA_EXCEEDED,
+                "too many mirror queries are running",
+            ));
         }
         let ticket = Ticket(self.context.next_id());
         self.mirror_queries.insert(ticket, to);
         self.context.out.push(Output::QueryMirror { ticket, query, may_alter });
-        None
+        Pending
     }
 
     pub(super) fn mirror_reported(&mut self, ticket: Ticket, report: Result<Bytes, String>) {

@@ -71,6 +71,7 @@ use metadata::controller::Command;
 use metadata::names::{CONSUMER_OFFSETS, TRANSACTION_STATE};
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::task::Poll::{self, Pending, Ready};
 use types::{ErrorCode, Instant, NodeId, Now, PartitionIndex, Rng, ShardId, TopicPartition};
 
 pub(crate) struct Shard {
@@ -102,8 +103,8 @@ pub(crate) struct Shard {
     own_stop: maintenance::OwnStop,
     /// When each broker last responded to a probe of the stop check.
     probed_at: BTreeMap<NodeId, Instant>,
-    diagnoses: diagnostics::Pending,
-    mirror_queries: diagnostics::Pending,
+    diagnoses: diagnostics::Waiting,
+    mirror_queries: diagnostics::Waiting,
     backups: Backups,
     reporter: uploads::Reporter,
     /// DeleteTopics requests that wait for uploads.
@@ -524,12 +525,13 @@ impl Shard {
         }
     }
 
-    /// Performs an operation of this shard. `None` if its outcome comes later.
-    pub(crate) fn perform(&mut self, shard_op: ShardOp, to: ReplyTo) -> Option<Outcome> {
+    /// Performs an operation of this shard. `Pending` is a promise: the module has stored `to`, and will put the outcome in
+    /// `Context::done`. Most calls have no timeout, so a request would otherwise block its connection for ever.
+    pub(crate) fn perform(&mut self, shard_op: ShardOp, to: ReplyTo) -> Poll<Outcome> {
         match shard_op {
             ShardOp::Partition { partition, op } => self.replicas.submit(&mut self.context, partition, op, to),
             _ if self.context.staleness.is_some() && self.may_have_lost_coordinator(&shard_op) => {
-                Some(Outcome::refused(ErrorCode::COORDINATOR_NOT_AVAILABLE, "this broker's metadata is outdated"))
+                Ready(Outcome::refused(ErrorCode::COORDINATOR_NOT_AVAILABLE, "this broker's metadata is outdated"))
             }
             ShardOp::Group { partition, command, verified } => {
                 self.groups.perform(&mut self.context, &mut self.replicas, partition, *command, verified, to)
@@ -538,60 +540,64 @@ impl Shard {
                 self.transactions.perform(&mut self.context, &mut self.replicas, partition, *command, to)
             }
             ShardOp::Rationed { principal, op } => {
-                self.refusal_of_state(&principal, &op).or_else(|| self.perform(*op, to))
+                self.refusal_of_state(&principal, &op).map_or_else(|| self.perform(*op, to), Ready)
             }
             ShardOp::ShareState(op) => self.perform_share_state(*op, to),
             ShardOp::Share(op) => self.shares.perform(&mut self.context, &mut self.replicas, *op, to),
             ShardOp::Controller(shard_op) => self.perform_controller(*shard_op, to),
-            ShardOp::DescribePlan => Some(self.describe_plan()),
-            ShardOp::Load { .. } => Some(self.replicas.sample_load(&self.context)),
-            ShardOp::Health { .. } => Some(Outcome::Health(self.health_issues())),
-            ShardOp::Usage { window, .. } => Some(Outcome::Usage(self.report_usage(window))),
+            ShardOp::DescribePlan => Ready(self.describe_plan()),
+            ShardOp::Load { .. } => Ready(self.replicas.sample_load(&self.context)),
+            ShardOp::Health { .. } => Ready(Outcome::Health(self.health_issues())),
+            ShardOp::Usage { window, .. } => Ready(Outcome::Usage(self.report_usage(window))),
             ShardOp::QueryMirror { query, may_alter } => self.query_mirror(query, may_alter, to),
             ShardOp::Diagnose { node } => self.diagnose(node, to),
-            ShardOp::Unfinished { .. } => Some(Outcome::Health(self.unfinished_work())),
+            ShardOp::Unfinished { .. } => Ready(Outcome::Health(self.unfinished_work())),
             ShardOp::Uploads { flushes, .. } => {
-                Some(Outcome::Uploads(self.replicas.uploads(&mut self.context, flushes)))
+                Ready(Outcome::Uploads(self.replicas.uploads(&mut self.context, flushes)))
             }
             ShardOp::Quorum(request) => self.membership.perform_quorum(&mut self.context, *request, to),
-            ShardOp::DescribeQuorum => Some(self.membership.describe_quorum(&self.context)),
-            ShardOp::Sizes { .. } => Some(Outcome::Sizes(self.replicas.partition_sizes())),
+            ShardOp::DescribeQuorum => Ready(self.membership.describe_quorum(&self.context)),
+            ShardOp::Sizes { .. } => Ready(Outcome::Sizes(self.replicas.partition_sizes())),
             ShardOp::Checkpoint { .. } if !self.membership.knows_image() => {
-                Some(Outcome::refused(ErrorCode::BROKER_NOT_AVAILABLE, "the shard has no metadata yet"))
+                Ready(Outcome::refused(ErrorCode::BROKER_NOT_AVAILABLE, "the shard has no metadata yet"))
             }
-            ShardOp::Checkpoint { .. } => Some(Outcome::Checkpoint(self.replicas.checkpoint_rows())),
+            ShardOp::Checkpoint { .. } => Ready(Outcome::Checkpoint(self.replicas.checkpoint_rows())),
             ShardOp::AwaitPacedCheckpoint => {
                 self.checkpoints.await_paced_round(&mut self.context, to);
-                None
+                Pending
             }
             ShardOp::AwaitCheckpoint => {
                 self.checkpoints.await_round(&mut self.context, to);
-                None
+                Pending
             }
             ShardOp::PollSession { follower_session, .. } => {
                 if let Some((session, activity)) = follower_session {
                     self.replicas.follower_sessions.watch(session, activity);
                 }
-                Some(Outcome::Changed)
+                Ready(Outcome::Changed)
             }
             ShardOp::AwaitChange { session } => {
-                self.fetch_sessions.get(session).is_none_or(|it| !it.wait(to)).then_some(Outcome::Changed)
+                if self.fetch_sessions.get(session).is_some_and(|it| it.wait(to)) {
+                    Pending
+                } else {
+                    Ready(Outcome::Changed)
+                }
             }
-            ShardOp::Refused { code, message } => Some(Outcome::Refused { code, message }),
+            ShardOp::Refused { code, message } => Ready(Outcome::Refused { code, message }),
         }
     }
 
     /// Gives reports to the modules that collect them, and the rest to the controller.
-    fn perform_controller(&mut self, shard_op: ControllerOp, to: ReplyTo) -> Option<Outcome> {
+    fn perform_controller(&mut self, shard_op: ControllerOp, to: ReplyTo) -> Poll<Outcome> {
         let is_active = self.membership.active_epoch().is_some();
         let shard_op = match (shard_op, &mut self.balancer) {
             (ControllerOp::ReportLoad(report), Some(balancer)) => {
                 balancer.receive(&self.context, report);
-                return Some(Outcome::Changed);
+                return Ready(Outcome::Changed);
             }
             (ControllerOp::ReportCondition(report), _) if is_active => {
                 self.receive_condition(report);
-                return Some(Outcome::Changed);
+                return Ready(Outcome::Changed);
             }
             (ControllerOp::AlterMaintenance(request), _) if is_active => {
                 ControllerOp::Decide(self.maintenance_command(request))

@@ -15,6 +15,7 @@ use crate::shard::Shard;
 use crate::shard::topic_deletion::FinalUploads;
 use bytes::Bytes;
 use std::collections::BTreeMap;
+use std::task::Poll::{Pending, Ready};
 use types::ShardId;
 use types::codec::{DecodeError, Reader};
 use wire::ApiKey;
@@ -237,10 +238,10 @@ impl Shard {
                 self.perform(shard_op, ReplyTo { shard: self.context.me, call: id, index })
             } else {
                 remote.entry(owner).or_insert_with(|| Vec::with_capacity(2)).push((index, shard_op));
-                None
+                Pending
             };
-            missing += usize::from(outcome.is_none());
-            outcomes.push(outcome.unwrap_or(Outcome::Pending));
+            missing += usize::from(outcome.is_pending());
+            outcomes.push(if let Ready(outcome) = outcome { outcome } else { Outcome::Pending });
         }
         let ready = match call.until {
             calls::Until::All => missing == 0,
@@ -305,7 +306,7 @@ impl Shard {
     pub(crate) fn serve(&mut self, from: ShardId, call: CallId, shard_ops: Vec<(u32, ShardOp)>) {
         let (mut outcomes, count) = (Vec::new(), shard_ops.len());
         for (index, shard_op) in shard_ops {
-            if let Some(outcome) = self.perform(shard_op, ReplyTo { shard: from, call, index }) {
+            if let Ready(outcome) = self.perform(shard_op, ReplyTo { shard: from, call, index }) {
                 outcomes.reserve_exact(count - outcomes.len());
                 outcomes.push((index, outcome));
             }

@@ -11,6 +11,7 @@ use coordinator::group::share::{Next, StateRequest};
 use coordinator::share_state::{Command, Reply};
 use metadata::names::SHARE_GROUP_STATE;
 use metadata::{Delta, Image, TopicChange};
+use std::task::Poll::{self, Pending, Ready};
 use types::{ErrorCode, NodeId, PartitionIndex, ShardId, Text, TopicPartition};
 
 impl Shard {
@@ -35,22 +36,22 @@ impl Shard {
         }
     }
 
-    pub(crate) fn perform_share_state(&mut self, op: Op, to: ReplyTo) -> Option<Outcome> {
+    pub(crate) fn perform_share_state(&mut self, op: Op, to: ReplyTo) -> Poll<Outcome> {
         match op {
             Op::Local { partition, command } => {
                 self.share_state.perform(&mut self.context, &mut self.replicas, partition, command, to)
             }
             Op::Call(command) => {
                 self.share_state.persister.submit(self.context.now.at, command, to);
-                None
+                Pending
             }
             Op::EndOffsets { leader, partitions } => self.request_end_offsets(leader, &partitions, to),
         }
     }
 
-    fn request_end_offsets(&mut self, leader: NodeId, partitions: &[TopicPartition], to: ReplyTo) -> Option<Outcome> {
+    fn request_end_offsets(&mut self, leader: NodeId, partitions: &[TopicPartition], to: ReplyTo) -> Poll<Outcome> {
         let Some(address) = self.context.broker_address(leader) else {
-            return Some(Outcome::refused(ErrorCode::LEADER_NOT_AVAILABLE, ""));
+            return Ready(Outcome::refused(ErrorCode::LEADER_NOT_AVAILABLE, ""));
         };
         let name = |topic| self.context.image.topic(topic).map(|topic| topic.name.clone()).unwrap_or_default();
         let named: Vec<(Text, i32)> = partitions.iter().map(|one| (name(one.topic), one.partition.0)).collect();
@@ -60,7 +61,7 @@ impl Shard {
             shard.context.done.push((to, Outcome::ShareState(Box::new(reply))));
         });
         self.peers.send_rpc(&mut self.context, encoded, then);
-        None
+        Pending
     }
 
     pub(crate) fn share_state_timer(&mut self, timer: Timer) {

@@ -43,6 +43,7 @@ use metadata::{Delta, Refused};
 use replica::{Read, Replica};
 use sessions::Sessions;
 use std::collections::{BTreeMap, VecDeque};
+use std::task::Poll::{self, Pending, Ready};
 use types::memory::{Lease, Pool, SETTING};
 use types::{ErrorCode, PartitionIndex, Text, TopicPartition, Uuid, fair_share};
 use waiters::Waiter;
@@ -113,14 +114,13 @@ impl Shares {
         ms
     }
 
-    /// `None` if the outcome comes later.
     pub fn perform(
         &mut self,
         context: &mut Context,
         replicas: &mut Replicas,
         Op { member, action, .. }: Op,
         to: ReplyTo,
-    ) -> Option<Outcome> {
+    ) -> Poll<Outcome> {
         let reply = match action {
             Action::Opened(session) => {
                 self.session_opened(context, &member, session);
@@ -129,15 +129,16 @@ impl Shares {
             Action::Continue(update) => self.sessions.update(&member, &update).map(Reply::Session),
             Action::Closed(session) => {
                 self.session_closed(context, replicas, &member, session);
-                return Some(Outcome::Changed);
+                return Ready(Outcome::Changed);
             }
             Action::Forgotten(partition) => {
                 self.forgotten(context, replicas, &member, partition);
-                return Some(Outcome::Changed);
+                return Ready(Outcome::Changed);
             }
             Action::Acknowledge { partition, acknowledgements } => {
                 match self.acknowledge(context, replicas, (&member, partition), &acknowledgements, to) {
-                    Ok(is_confirmed) => return is_confirmed.then_some(Outcome::Changed),
+                    Ok(true) => return Ready(Outcome::Changed),
+                    Ok(false) => return Pending,
                     Err(refused) => Err(refused),
                 }
             }
@@ -151,7 +152,7 @@ impl Shares {
                 return self.watch(context, replicas, (&member, session), &partitions, (until, to));
             }
         };
-        Some(match reply {
+        Ready(match reply {
             Ok(reply) => Outcome::Share(Box::new(reply)),
             Err(refused) => Outcome::refused(refused.code, refused.message),
         })

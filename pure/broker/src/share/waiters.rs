@@ -12,6 +12,7 @@ use crate::interface::share::{Member, SessionId, Wakeup};
 use crate::replicas::Replicas;
 use replica::Replica;
 use std::collections::BTreeMap;
+use std::task::Poll::{self, Ready};
 use types::{ErrorCode, Instant, TopicPartition};
 
 /// How long records stay reserved. A woken fetch may never arrive, because other partitions have filled it.
@@ -31,13 +32,13 @@ impl Shares {
         (member, session): (&Member, SessionId),
         partitions: &[TopicPartition],
         (until, to): (Wakeup, ReplyTo),
-    ) -> Option<Outcome> {
+    ) -> Poll<Outcome> {
         let ids: Option<Vec<_>> = partitions.iter().map(|partition| self.id_of(member, *partition)).collect();
         // A partition that was evicted since the last attempt is loaded, or reports its error, in the next one.
         let mut ids = ids.unwrap_or_default();
         ids.retain(|id| until == Wakeup::Records || self.hosted.get(id).is_some_and(Hosted::is_loading));
         if ids.is_empty() {
-            return Some(Outcome::Changed);
+            return Ready(Outcome::Changed);
         }
         let number = context.next_id();
         context.waits.insert(number, Waiting { to, wait: Wait::Share });

@@ -21,6 +21,7 @@ use metadata::config::Settings;
 use metadata::names::CONSUMER_OFFSETS;
 use metadata::{Delta, Image};
 use std::sync::Arc;
+use std::task::Poll::{self, Ready};
 use types::{ErrorCode, PartitionIndex, ProducerId, Rng, TopicPartition};
 
 /// How long the warning about a group's expired offsets lasts.
@@ -75,11 +76,11 @@ impl Groups {
         command: Command,
         verified: Option<u64>,
         to: ReplyTo,
-    ) -> Option<Outcome> {
+    ) -> Poll<Outcome> {
         if let Command::OffsetCommit(OffsetCommit { transaction: Some(producer), .. }) = &command
             && let Some(refused) = self.admit(context, replicas, partition, *producer, verified)
         {
-            return Some(refused);
+            return Ready(refused);
         }
         self.host.perform(context, replicas, partition, command, to)
     }

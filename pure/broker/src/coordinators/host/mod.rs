@@ -17,6 +17,7 @@ use batches::append_batch;
 use coordinator::Machine;
 use coordinator::machine::{Decision, Record, Token};
 use std::collections::{BTreeMap, VecDeque};
+use std::task::Poll::{self, Ready};
 use types::fair_share::Reserve;
 use types::memory::{Lease, Pool};
 use types::{ErrorCode, Instant, NodeId, Offset, PartitionIndex, TopicPartition};
@@ -109,19 +110,19 @@ impl<M: HostedCoordinator> Host<M> {
         partition: PartitionIndex,
         command: M::Command,
         to: ReplyTo,
-    ) -> Option<Outcome> {
+    ) -> Poll<Outcome> {
         let Some(hosted) = self.hosted.get(&partition) else {
             // If this node leads the partition, its log is still being opened.
             let code = match leader_of::<M>(context, partition) == Some(context.node.id) {
                 true => ErrorCode::COORDINATOR_LOAD_IN_PROGRESS,
                 false => ErrorCode::NOT_COORDINATOR,
             };
-            return Some(Outcome::refused(code, ""));
+            return Ready(Outcome::refused(code, ""));
         };
         match hosted.state {
             State::Active => {}
-            State::Loading(_) => return Some(Outcome::refused(ErrorCode::COORDINATOR_LOAD_IN_PROGRESS, "")),
-            State::Broken => return Some(Outcome::refused(ErrorCode::COORDINATOR_NOT_AVAILABLE, "")),
+            State::Loading(_) => return Ready(Outcome::refused(ErrorCode::COORDINATOR_LOAD_IN_PROGRESS, "")),
+            State::Broken => return Ready(Outcome::refused(ErrorCode::COORDINATOR_NOT_AVAILABLE, "")),
         }
         let hosted = self.hosted.get_mut(&partition).expect("it was found above");
         let token = context.next_id();

@@ -18,6 +18,7 @@ use metadata::config::{Overrides, Resource, TopicConfig};
 use metadata::names::SHARE_GROUP_STATE;
 use persister::Persister;
 use pruning::Pruning;
+use std::task::Poll;
 use types::{Offset, PartitionIndex, Text, TopicPartition};
 
 pub(crate) struct ShareState {
@@ -55,7 +56,7 @@ impl ShareState {
         partition: PartitionIndex,
         command: Command,
         to: ReplyTo,
-    ) -> Option<Outcome> {
+    ) -> Poll<Outcome> {
         let partition_exists = context.image.partition(command.key.partition).is_some();
         self.host.perform(context, replicas, partition, Request { command, partition_exists }, to)
     }

@@ -11,6 +11,7 @@ use metadata::controller::{Command, Decision, NewTopic, Registration, Reply};
 use metadata::names::is_internal;
 use metadata::{Broker, upgrade};
 use std::collections::BTreeSet;
+use std::task::Poll::{self, Pending, Ready};
 use types::{ErrorCode, Instant, LeaderEpoch};
 
 const REFUSAL_LOG_INTERVAL_MS: u64 = 10_000;
@@ -26,14 +27,14 @@ impl Membership {
         context: &mut Context,
         shard_op: ControllerOp,
         to: ReplyTo,
-    ) -> Option<Outcome> {
+    ) -> Poll<Outcome> {
         let Some(controller_host) = &mut self.controller_host else {
-            return Some(Outcome::refused(ErrorCode::NOT_CONTROLLER, ""));
+            return Ready(Outcome::refused(ErrorCode::NOT_CONTROLLER, ""));
         };
         if let ControllerOp::Decide(command) = &shard_op
             && let Err(refused) = upgrade::check_command(&controller_host.image, command)
         {
-            return Some(Outcome::refused(refused.code, refused.message));
+            return Ready(Outcome::refused(refused.code, refused.message));
         }
         let (now, image) = (context.now, context.image.clone());
         let Some(active) = &mut controller_host.active else {
@@ -45,7 +46,7 @@ impl Membership {
                 context.set_timer(now.at.plus_ms(HOLD_POLL_MS), Deadline::HeldCommands);
             }
             active.held.push((shard_op, to));
-            return None;
+            return Pending;
         }
         let is_idle = now.at.ms_since(active.appended_at) >= IDLE_MAX_MS;
         let command = match shard_op {
@@ -83,11 +84,11 @@ impl Membership {
                 Command::RegisterBroker(Box::new(Registration { broker, last_stop, replaces_living }))
             }
             ControllerOp::AlterPartition(proposals) => self.alter_partition(context, &image, proposals),
-            ControllerOp::ReportUploads(_) | ControllerOp::ReportCondition(_) => return Some(Outcome::Changed),
+            ControllerOp::ReportUploads(_) | ControllerOp::ReportCondition(_) => return Ready(Outcome::Changed),
             ControllerOp::AlterMaintenance(_) => unreachable!("the active controller's shard makes a command of it"),
             // The shard gives it to the balancer, once that runs.
-            ControllerOp::ReportLoad(_) => return Some(Outcome::refused(ErrorCode::COORDINATOR_LOAD_IN_PROGRESS, "")),
-            ControllerOp::DescribeQuorum => return Some(self.describe_quorum(context)),
+            ControllerOp::ReportLoad(_) => return Ready(Outcome::refused(ErrorCode::COORDINATOR_LOAD_IN_PROGRESS, "")),
+            ControllerOp::DescribeQuorum => return Ready(self.describe_quorum(context)),
             ControllerOp::CreateInternal(topics) => Command::CreateTopics { topics, validate_only: false },
             ControllerOp::AutoCreate(names) => {
                 // Another request may have created some of them meanwhile.
@@ -97,11 +98,11 @@ impl Membership {
                 Command::CreateTopics { topics, validate_only: false }
             }
         };
-        let outcome = self.decide(context, &command, Some(to));
+        let outcome = self.decide_for(context, &command, Some(to));
         if matches!(command, Command::Heartbeat(_)) {
-            self.decide(context, &Command::RaiseInternalReplication, None);
+            self.decide(context, &Command::RaiseInternalReplication);
             if is_idle {
-                self.decide(context, &Command::AdvanceIdleLog, None);
+                self.decide(context, &Command::AdvanceIdleLog);
             }
         }
         self.drive_quorum(context);
@@ -112,27 +113,38 @@ impl Membership {
         let Some(active) = self.controller_host.as_mut().and_then(|host| host.active.as_mut()) else { return };
         for (shard_op, to) in std::mem::take(&mut active.held) {
             let outcome = self.perform_controller(context, shard_op, to);
-            context.done.extend(outcome.map(|outcome| (to, outcome)));
+            context.reply(to, outcome);
         }
     }
 
-    /// Runs a command on the active controller. Call `drive_quorum` afterwards.
-    pub(crate) fn decide(&mut self, context: &mut Context, command: &Command, to: Option<ReplyTo>) -> Option<Outcome> {
+    /// Runs a command of the active controller's own. Call `drive_quorum` afterwards.
+    pub(crate) fn decide(&mut self, context: &mut Context, command: &Command) {
+        let _nobody_waits = self.decide_for(context, command, None);
+    }
+
+    pub(super) fn decide_for(
+        &mut self,
+        context: &mut Context,
+        command: &Command,
+        to: Option<ReplyTo>,
+    ) -> Poll<Outcome> {
         let now = context.now;
-        let controller_host = self.controller_host.as_mut()?;
+        let Some(controller_host) = &mut self.controller_host else {
+            return Ready(Outcome::refused(ErrorCode::NOT_CONTROLLER, ""));
+        };
         let (decision, result) = controller_host.decide(now, command, to, &mut context.rng);
         if let (Ok(_), Some(active)) = (&result, &mut controller_host.active) {
             active.log_decision(context, command, &decision);
         }
         match result {
-            Ok(true) => Some(Outcome::Controller(decision.reply)),
-            Ok(false) => None,
+            Ok(true) => Ready(Outcome::Controller(decision.reply)),
+            Ok(false) => Pending,
             Err((code, message)) => {
                 controller_host.rebuild(&context.given);
                 if code == ErrorCode::KAFKA_STORAGE_ERROR {
                     self.hand_over_if_full(context);
                 }
-                Some(Outcome::refused(code, message))
+                Ready(Outcome::refused(code, message))
             }
         }
     }

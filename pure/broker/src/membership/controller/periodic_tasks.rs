@@ -62,16 +62,16 @@ impl Membership {
     pub(crate) fn claim_backups(&mut self, context: &mut Context, writer: i64, newest: Option<BackupId>) {
         if let Some(host) = self.controller_host.as_ref().filter(|host| host.active.is_some()) {
             let offset = host.applied_offset().0;
-            self.decide(context, &Command::ClaimBackups(Claim { writer, newest, offset }), None);
+            self.decide(context, &Command::ClaimBackups(Claim { writer, newest, offset }));
         }
     }
 
     pub(crate) fn report_backups(&mut self, context: &mut Context, status: BackupStatus) {
         if self.active_epoch().is_some() {
             let failing = (status == BackupStatus::Failing).then_some(context.node.id);
-            self.decide(context, &Command::ReportBackups { failing }, None);
+            self.decide(context, &Command::ReportBackups { failing });
             if let BackupStatus::Written { offset } = status {
-                self.decide(context, &Command::BackedUp { offset }, None);
+                self.decide(context, &Command::BackedUp { offset });
             }
         }
     }
@@ -84,7 +84,7 @@ impl Membership {
     /// Fences a dead broker, which removes it from its leaderships and ISRs.
     pub(crate) fn fence(&mut self, context: &mut Context, broker: NodeId, epoch: i64) {
         if self.is_active_controller(context) {
-            self.decide(context, &Command::FenceBroker { broker, epoch }, None);
+            self.decide(context, &Command::FenceBroker { broker, epoch });
             self.drive_quorum(context);
         }
     }
@@ -95,7 +95,7 @@ impl Membership {
             context.settings.unsigned(setting!("leader.imbalance.check.interval.seconds")).saturating_mul(1000);
         let mut again_ms = interval_ms.max(1000);
         if self.controller_host.as_ref().is_some_and(|controller_host| controller_host.active.is_some()) {
-            self.decide(context, &Command::RetryElections, None);
+            self.decide(context, &Command::RetryElections);
             if context.settings.get(setting!("auto.leader.rebalance.enable")) {
                 let now = context.now;
                 let controller_host = self.controller_host.as_mut().expect("it was just checked");
@@ -118,7 +118,7 @@ impl Membership {
             let tokens = controller_host.image().users().tokens().filter(|token| token.has_expired(now));
             let ids: Vec<Text> = tokens.map(|token| token.token_id.clone()).collect();
             if !ids.is_empty() {
-                self.decide(context, &Command::RemoveTokens { ids }, None);
+                self.decide(context, &Command::RemoveTokens { ids });
                 self.drive_quorum(context);
             }
         }

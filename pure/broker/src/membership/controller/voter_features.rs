@@ -12,6 +12,7 @@ use crate::probe;
 use metadata::controller::{Command, FeatureUpdate};
 use metadata::upgrade;
 use std::collections::BTreeSet;
+use std::task::Poll::{self, Pending, Ready};
 use types::{ErrorCode, NodeId};
 use wire::ApiVersionsResponse;
 
@@ -27,14 +28,14 @@ pub(super) struct PendingUpdate {
 
 impl Membership {
     /// Checks the next voter, or decides once none is left. The voter set is read each time, since it may change meanwhile.
-    pub(super) fn update_features(&mut self, context: &mut Context, mut pending: PendingUpdate) -> Option<Outcome> {
+    pub(super) fn update_features(&mut self, context: &mut Context, mut pending: PendingUpdate) -> Poll<Outcome> {
         let Some(controller_host) =
             self.controller_host.as_mut().filter(|controller_host| controller_host.active.is_some())
         else {
-            return Some(Outcome::refused(ErrorCode::NOT_CONTROLLER, ""));
+            return Ready(Outcome::refused(ErrorCode::NOT_CONTROLLER, ""));
         };
         if let Err(reason) = controller_host.check_kraft_version(&pending.updates) {
-            return Some(Outcome::refused(ErrorCode::INVALID_UPDATE_VERSION, reason));
+            return Ready(Outcome::refused(ErrorCode::INVALID_UPDATE_VERSION, reason));
         }
         let image = controller_host.image();
         let is_raise = |update: &&FeatureUpdate| match update.name.as_str() {
@@ -49,7 +50,7 @@ impl Membership {
             |id: NodeId| id != context.node.id && image.broker(id).is_none() && !pending.checked.contains(&id);
         let Some((voter, endpoint)) = voters.into_iter().find(|(id, _)| !raised.is_empty() && is_unchecked(*id)) else {
             let PendingUpdate { updates, validate_only, to, .. } = pending;
-            let outcome = self.decide(context, &Command::UpdateFeatures { updates, validate_only }, Some(to));
+            let outcome = self.decide_for(context, &Command::UpdateFeatures { updates, validate_only }, Some(to));
             self.drive_quorum(context);
             return outcome;
         };
@@ -67,7 +68,7 @@ impl Membership {
             let (to, response) = (pending.to, response.map_err(|error| format!("is not reachable ({error})")));
             let outcome = match response.and_then(|response| check(&response, &raised)) {
                 Ok(()) => membership.update_features(context, pending),
-                Err(reason) => Some(Outcome::refused(
+                Err(reason) => Ready(Outcome::refused(
                     ErrorCode::INVALID_UPDATE_VERSION,
                     format!(
                         "Cannot raise feature levels: controller {voter} {reason}. Upgrade and start every node; remove a \
@@ -75,9 +76,9 @@ impl Membership {
                     ),
                 )),
             };
-            context.done.extend(outcome.map(|outcome| (to, outcome)));
+            context.reply(to, outcome);
         });
-        None
+        Pending
     }
 }
 

@@ -10,6 +10,7 @@ use crate::replicas::partitions::failed;
 use crate::replicas::subscriptions::Visible;
 use log::DiskError;
 use replica::Read;
+use std::task::Poll::{self, Pending, Ready};
 use types::{ErrorCode, Instant, TopicPartition};
 
 /// The longest that a fetch waits for the controller to confirm leadership, and the polling interval.
@@ -23,16 +24,16 @@ impl Replicas {
         partition: TopicPartition,
         read: &Read,
         to: ReplyTo,
-    ) -> Option<Outcome> {
+    ) -> Poll<Outcome> {
         let now = context.now;
         let mut read = *read;
-        let replica = self.table.replica(partition)?;
+        let Some(replica) = self.table.replica(partition) else { return super::not_leader() };
         // A consumer that the leader has sent here would share this replica's lag until its preference expires.
         if read.wants_replicas
             && !replica.is_leader()
             && context.image.partition(partition).is_some_and(|state| !state.isr.contains(&context.node.id))
         {
-            return Some(Outcome::refused(ErrorCode::NOT_LEADER_OR_FOLLOWER, "this replica is out of sync"));
+            return Ready(Outcome::refused(ErrorCode::NOT_LEADER_OR_FOLLOWER, "this replica is out of sync"));
         }
         // A follower that the high watermark waits for is never throttled.
         if let Some(fetcher) = read.fetcher
@@ -58,7 +59,7 @@ impl Replicas {
                 // It may have gone offline, which other readers must learn.
                 self.touch(partition);
                 self.note_offline(context, partition);
-                return Some(failed(failure));
+                return Ready(failed(failure));
             }
         };
         let is_remote = replica.log().is_some_and(|log| log.is_remote(read.offset));
@@ -80,7 +81,7 @@ impl Replicas {
         if is_remote && slice.diverging.is_none() {
             self.prefetch(context, partition, read.offset);
         }
-        Some(Outcome::Fetched(slice))
+        Ready(Outcome::Fetched(slice))
     }
 
     /// Subscribes after the read, because a follower's read may itself raise the high watermark.
@@ -90,7 +91,7 @@ impl Replicas {
         partition: TopicPartition,
         (read, id): (&Read, i32),
         to: ReplyTo,
-    ) -> Option<Outcome> {
+    ) -> Poll<Outcome> {
         let outcome = self.fetch(context, partition, read, to);
         if let Some(seen) = self.table.peek(partition).and_then(Visible::of) {
             self.subscriptions.subscribe(partition, SessionId { shard: to.shard, id }, read.fetcher.is_some(), seen);
@@ -106,9 +107,9 @@ impl Replicas {
         read: Read,
         until: Instant,
         to: ReplyTo,
-    ) -> Option<Outcome> {
+    ) -> Poll<Outcome> {
         if context.now.at >= until {
-            return Some(Outcome::refused(
+            return Ready(Outcome::refused(
                 ErrorCode::NOT_LEADER_OR_FOLLOWER,
                 "timed out confirming leadership with the controller",
             ));
@@ -116,7 +117,7 @@ impl Replicas {
         let (waiter, again_at) = (context.next_id(), context.now.at.plus_ms(LEADERSHIP_POLL_MS));
         context.waits.insert(waiter, Waiting { to, wait: Wait::Leadership { partition, read, until, again_at } });
         context.set_timer(again_at, Deadline::Waiter(waiter));
-        None
+        Pending
     }
 
     pub(crate) fn warmed(&mut self, context: &mut Context, waiter: u64, result: Result<(), DiskError>) {
@@ -149,11 +150,11 @@ pub(super) fn warm(
     partition: TopicPartition,
     pieces: Vec<log::FileRange>,
     to: ReplyTo,
-) -> Option<Outcome> {
+) -> Poll<Outcome> {
     let waiter = context.next_id();
     context.start_job(JobFor::Warm { waiter }, Job::Warm(pieces.clone()));
     context.waits.insert(waiter, Waiting { to, wait: Wait::Warm { partition, pieces } });
-    None
+    Pending
 }
 
 fn is_cut_off(piece: &log::FileRange) -> bool {

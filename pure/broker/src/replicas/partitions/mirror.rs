@@ -5,6 +5,7 @@ use crate::interface::operation::{MirrorAppend, MirroredLog, Outcome, ReplyTo};
 use crate::replicas::Replicas;
 use record::Batches;
 use replica::{Appended, Replica};
+use std::task::Poll::{self, Ready};
 use types::memory::Pool;
 use types::{ErrorCode, LeaderEpoch, ProducerId, Timestamp, TopicPartition};
 
@@ -18,18 +19,18 @@ impl Replicas {
         partition: TopicPartition,
         MirrorAppend { leader_epoch, is_closing, records, acknowledge }: MirrorAppend,
         to: ReplyTo,
-    ) -> Option<Outcome> {
-        let replica = self.table.peek(partition)?;
+    ) -> Poll<Outcome> {
+        let Some(replica) = self.table.peek(partition) else { return super::not_leader() };
         if let Some(fenced) = fence(context, (partition, replica), leader_epoch, is_closing) {
-            return Some(fenced);
+            return Ready(fenced);
         }
         if records.is_empty() {
             return describe(replica, is_rewound(context, partition));
         }
         if !is_closing && let Some(why) = self.mirror_obstacle(context, partition, &records) {
-            return Some(Outcome::refused(ErrorCode::THROTTLING_QUOTA_EXCEEDED, why));
+            return Ready(Outcome::refused(ErrorCode::THROTTLING_QUOTA_EXCEEDED, why));
         }
-        let replica = self.table.leader(partition)?;
+        let Some(replica) = self.table.leader(partition) else { return super::not_leader() };
         let appended = replica.append_placed(context.now, &records);
         let high_watermark = replica.high_watermark();
         self.producer_memory.refresh(partition, Some(replica));
@@ -38,14 +39,14 @@ impl Replicas {
             Ok(appended) => appended,
             Err(rejected) => {
                 self.note_refused(context, partition, &rejected);
-                return Some(Outcome::refused(rejected.code, rejected.message));
+                return Ready(Outcome::refused(rejected.code, rejected.message));
             }
         };
         self.space.note_accepted(context);
         let counts = Batches::new(&records).flatten().map(|(header, _)| u64::from(header.record_count.unsigned_abs()));
         context.metrics.appended(partition.topic, counts.sum(), records.len() as u64);
         if appended.end_offset <= high_watermark {
-            return Some(Outcome::Produced(appended));
+            return Ready(Outcome::Produced(appended));
         }
         self.acknowledge_later(context, partition, appended, acknowledge, to)
     }
@@ -99,12 +100,12 @@ fn is_rewound(context: &Context, partition: TopicPartition) -> bool {
     context.image.mirror_cut(partition).is_some() && context.image.read_only_mirror(partition.topic).is_some()
 }
 
-fn describe(replica: &Replica, is_rewound: bool) -> Option<Outcome> {
-    let log = replica.log()?;
+fn describe(replica: &Replica, is_rewound: bool) -> Poll<Outcome> {
+    let Some(log) = replica.log() else { return super::not_leader() };
     let producers = log.oldest_transaction().into_iter().flat_map(|_| log.producers());
     let open =
         producers.filter(|(id, it)| it.transaction_start.is_some() && (is_rewound || record::is_copied_producer(*id)));
-    Some(Outcome::Mirrored(Box::new(MirroredLog {
+    Ready(Outcome::Mirrored(Box::new(MirroredLog {
         offsets: log.start_offset()..log.end_offset(),
         last_stable_offset: replica.last_stable_offset(),
         high_watermark: replica.high_watermark(),

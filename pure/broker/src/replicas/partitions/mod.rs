@@ -15,6 +15,7 @@ use log::Log;
 use record::Header;
 use replica::{Failure, Fired, Isolation, OffsetSpec};
 use std::collections::BTreeSet;
+use std::task::Poll::{self, Pending, Ready};
 use types::{ErrorCode, Instant, TopicPartition};
 
 /// A follower whose next fetch is this late may follow another leader.
@@ -42,14 +43,14 @@ pub(super) struct Work {
 }
 
 impl Replicas {
-    /// Takes a new operation. `None` if its outcome comes later.
+    /// Takes a new operation.
     pub(crate) fn submit(
         &mut self,
         context: &mut Context,
         partition: TopicPartition,
         op: PartitionOp,
         to: ReplyTo,
-    ) -> Option<Outcome> {
+    ) -> Poll<Outcome> {
         self.apply_now(context, partition);
         match self.schemas.applies(partition, &op) {
             true => self.validate_produce(context, partition, op, to),
@@ -64,8 +65,8 @@ impl Replicas {
         partition: TopicPartition,
         op: PartitionOp,
         to: ReplyTo,
-    ) -> Option<Outcome> {
-        let op = self.delay_produce(context, partition, op, to)?;
+    ) -> Poll<Outcome> {
+        let Some(op) = self.delay_produce(context, partition, op, to) else { return Pending };
         self.perform_partition(context, partition, op, to)
     }
 
@@ -76,9 +77,9 @@ impl Replicas {
         partition: TopicPartition,
         op: PartitionOp,
         to: ReplyTo,
-    ) -> Option<Outcome> {
+    ) -> Poll<Outcome> {
         let verified = match &op {
-            PartitionOp::MoveTo { directory } => return Some(self.move_replica(context, partition, *directory)),
+            PartitionOp::MoveTo { directory } => return Ready(self.move_replica(context, partition, *directory)),
             PartitionOp::Salvage(wanted) => return self.salvage(context, partition, wanted.clone(), to),
             PartitionOp::Produce { records, claim: Claim::Verified(_), .. } => {
                 Header::parse(records).ok().map(|header| header.producer_id)
@@ -87,7 +88,7 @@ impl Replicas {
             _ => None,
         };
         let outcome = match context.staleness.is_some() && self.may_mislead(context, partition, &op) {
-            true => Some(Outcome::refused(ErrorCode::NOT_LEADER_OR_FOLLOWER, "this broker's metadata is outdated")),
+            true => Ready(Outcome::refused(ErrorCode::NOT_LEADER_OR_FOLLOWER, "this broker's metadata is outdated")),
             false => self.perform_in_turn(context, partition, op, to),
         };
         if let Some(producer) = verified {
@@ -128,26 +129,24 @@ impl Replicas {
         partition: TopicPartition,
         op: PartitionOp,
         to: ReplyTo,
-    ) -> Option<Outcome> {
+    ) -> Poll<Outcome> {
         match self.table.admit(partition) {
             None => {
                 let code = match context.image.partition(partition) {
                     Some(_) => ErrorCode::NOT_LEADER_OR_FOLLOWER,
                     None => ErrorCode::UNKNOWN_TOPIC_OR_PARTITION,
                 };
-                Some(Outcome::refused(code, ""))
+                Ready(Outcome::refused(code, ""))
             }
             Some(Err(parked)) => {
                 parked.push((op, to));
-                None
+                Pending
             }
             Some(Ok(replica)) if replica.offline_reason().is_some() => {
                 let reason = replica.offline_reason().unwrap_or_default();
-                Some(Outcome::refused(ErrorCode::KAFKA_STORAGE_ERROR, reason))
+                Ready(Outcome::refused(ErrorCode::KAFKA_STORAGE_ERROR, reason))
             }
-            Some(Ok(replica)) if !replica.is_leader() && !op.is_allowed_on_follower() => {
-                Some(Outcome::refused(ErrorCode::NOT_LEADER_OR_FOLLOWER, ""))
-            }
+            Some(Ok(replica)) if !replica.is_leader() && !op.is_allowed_on_follower() => not_leader(),
             Some(Ok(replica)) => match op {
                 PartitionOp::ListOffset { spec: OffsetSpec::At(_), .. }
                     if replica.log().is_some_and(Log::has_remote_records) =>
@@ -172,7 +171,7 @@ impl Replicas {
                 PartitionOp::Produce { records, acknowledge, .. } => {
                     self.produce(context, partition, records, acknowledge, to)
                 }
-                PartitionOp::Deny { code, message, .. } => Some(Outcome::refused(code, message)),
+                PartitionOp::Deny { code, message, .. } => Ready(Outcome::refused(code, message)),
                 PartitionOp::Mark { marker, by } => self.mark(context, partition, marker, by, to),
                 PartitionOp::Mirror(append) => self.append_mirrored(context, partition, *append, to),
                 PartitionOp::Fetch(read) => self.fetch(context, partition, &read, to),
@@ -182,7 +181,7 @@ impl Replicas {
                 }
                 PartitionOp::Unsubscribe { session } => {
                     self.subscriptions.unsubscribe(partition, SessionId { shard: to.shard, id: session });
-                    Some(Outcome::Changed)
+                    Ready(Outcome::Changed)
                 }
                 PartitionOp::DeleteRecords { before, upload_until } => {
                     self.delete_records(context, partition, (before, upload_until), to)
@@ -191,8 +190,8 @@ impl Replicas {
                 PartitionOp::AwaitLogStart { offset, until } => {
                     waiters::await_log_start(context, (partition, replica), offset, until, to)
                 }
-                PartitionOp::Scrub(request) => Some(self.scrub_outcome(context, partition, request)),
-                other => Some(self.perform_immediate(context, partition, other)),
+                PartitionOp::Scrub(request) => Ready(self.scrub_outcome(context, partition, request)),
+                other => Ready(self.perform_immediate(context, partition, other)),
             },
         }
     }
@@ -251,9 +250,13 @@ impl Replicas {
     ) {
         for (op, to) in parked {
             let outcome = self.perform_partition(context, partition, op, to);
-            context.done.extend(outcome.map(|outcome| (to, outcome)));
+            context.reply(to, outcome);
         }
     }
+}
+
+pub(super) fn not_leader() -> Poll<Outcome> {
+    Ready(Outcome::refused(ErrorCode::NOT_LEADER_OR_FOLLOWER, ""))
 }
 
 pub(super) fn failed(failure: Failure) -> Outcome {

@@ -10,6 +10,7 @@ use log::Admission;
 use metadata::names::CONSUMER_OFFSETS;
 use record::{EndTransaction, Header};
 use replica::{Acks, Appended, Origin, Replica};
+use std::task::Poll::{self, Pending, Ready};
 use types::{ErrorCode, Instant, ProducerId, TopicPartition};
 
 impl Replicas {
@@ -20,12 +21,12 @@ impl Replicas {
         records: Bytes,
         acknowledge: Option<Acknowledge>,
         to: ReplyTo,
-    ) -> Option<Outcome> {
+    ) -> Poll<Outcome> {
         if let Some(refused) = super::mirror::refuse_write(context, partition) {
-            return Some(refused);
+            return Ready(refused);
         }
         let (now, bytes) = (context.now, records.len());
-        let replica = self.table.leader(partition)?;
+        let Some(replica) = self.table.leader(partition) else { return super::not_leader() };
         let all = acknowledge.is_some_and(|acknowledge| acknowledge.all);
         let acks = if all { Acks::All } else { Acks::Leader };
         let inspected = self.schemas.inspected.as_ref();
@@ -47,7 +48,7 @@ impl Replicas {
                 let log = self.table.leader(partition).and_then(|replica| replica.log());
                 let log_start_offset =
                     log.filter(|_| !silent.contains(&rejected.code)).map(log::Log::durable_start_offset);
-                return Some(Outcome::Rejected { rejected, log_start_offset });
+                return Ready(Outcome::Rejected { rejected, log_start_offset });
             }
         };
         if producer_count(replica) != producers {
@@ -63,7 +64,7 @@ impl Replicas {
         context.metrics.appended(partition.topic, records, bytes as u64);
         self.touch(partition);
         let Some(acknowledge) = acknowledge.filter(|ack| !committed && (ack.all || syncs)) else {
-            return Some(Outcome::Produced(appended));
+            return Ready(Outcome::Produced(appended));
         };
         self.acknowledge_later(context, partition, appended, acknowledge, to)
     }
@@ -76,16 +77,16 @@ impl Replicas {
         appended: Appended,
         Acknowledge { all, by: deadline, .. }: Acknowledge,
         to: ReplyTo,
-    ) -> Option<Outcome> {
+    ) -> Poll<Outcome> {
         let waiter = context.next_id();
-        let replica = self.table.leader(partition)?;
+        let Some(replica) = self.table.leader(partition) else { return super::not_leader() };
         match all {
             true => replica.wait_committed(appended.end_offset, waiter),
             false => replica.wait_stored(appended.end_offset, waiter),
         }
         context.waits.insert(waiter, Waiting { to, wait: Wait::Produce { partition, appended, deadline } });
         context.set_timer(deadline, Deadline::Waiter(waiter));
-        None
+        Pending
     }
 
     /// Verifies a transaction with its coordinator before its first records are appended.
@@ -95,7 +96,7 @@ impl Replicas {
         partition: TopicPartition,
         (records, acknowledge, to): (Bytes, Option<Acknowledge>, ReplyTo),
         claim: Claim,
-    ) -> Option<Outcome> {
+    ) -> Poll<Outcome> {
         // The append reports a malformed batch.
         let needs_verification = |header: &Header| header.attributes.is_transactional() && header.has_producer();
         let Some(header) = Header::parse(&records).ok().filter(needs_verification) else {
@@ -108,16 +109,17 @@ impl Replicas {
         {
             return self.verifications.wait(partition, producer.id, (records, acknowledge, to));
         }
-        match self.table.leader(partition)?.admit(&header, verified, context.next_id()) {
+        let Some(replica) = self.table.leader(partition) else { return super::not_leader() };
+        match replica.admit(&header, verified, context.next_id()) {
             Some(Admission::Ask(question)) => {
                 if let Claim::Unverified(connection) = claim {
                     self.verifications.begin(context, partition, producer.id, connection);
                 }
-                Some(Outcome::Unverified { question, producer, records })
+                Ready(Outcome::Unverified { question, producer, records })
             }
             Some(Admission::Late) => {
                 let message = "a transaction ended during verification with the transaction coordinator; retry";
-                Some(Outcome::refused(ErrorCode::NOT_ENOUGH_REPLICAS, message))
+                Ready(Outcome::refused(ErrorCode::NOT_ENOUGH_REPLICAS, message))
             }
             Some(Admission::Granted) | None => self.produce(context, partition, records, acknowledge, to),
         }
@@ -139,11 +141,11 @@ impl Replicas {
         marker: Marker,
         by: Instant,
         to: ReplyTo,
-    ) -> Option<Outcome> {
+    ) -> Poll<Outcome> {
         let Marker { producer, commit, coordinator_epoch, bumped_epoch, decided_at } = marker;
-        let replica = self.table.leader(partition)?;
+        let Some(replica) = self.table.leader(partition) else { return super::not_leader() };
         if let Some(skipped) = super::mirror::skip_marker(context, (partition, replica), producer.id) {
-            return Some(skipped);
+            return Ready(skipped);
         }
         let end = EndTransaction { commit, coordinator_epoch: coordinator_epoch.0 };
         let end = (end, decided_at.unwrap_or(context.now.wall));
@@ -152,7 +154,7 @@ impl Replicas {
             Err(rejected) => {
                 self.note_refused(context, partition, &rejected);
                 self.touch(partition);
-                return Some(Outcome::refused(rejected.code, rejected.message));
+                return Ready(Outcome::refused(rejected.code, rejected.message));
             }
         };
         let committed = appended.end_offset <= replica.high_watermark();
@@ -161,7 +163,7 @@ impl Replicas {
             self.events.push(Event::Marked { partition, producer: producer.id, commit });
         }
         if committed {
-            return Some(Outcome::Produced(appended));
+            return Ready(Outcome::Produced(appended));
         }
         self.acknowledge_later(context, partition, appended, Acknowledge::committed(by), to)
     }

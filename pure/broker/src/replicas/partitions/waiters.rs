@@ -7,6 +7,7 @@ use crate::interface::{Level, Message};
 use crate::replicas::subscriptions::Visible;
 use crate::replicas::{Event, Replicas};
 use replica::{Fired, Isolation};
+use std::task::Poll::{self, Pending, Ready};
 use types::{ErrorCode, Instant, Offset, TopicPartition};
 
 /// How often a DeleteRecords request checks the followers. Polling also notices a changed ISR or leader.
@@ -85,7 +86,7 @@ impl Replicas {
             }
             Wait::DurableStart { partition, start, listed } => {
                 let outcome = self.hold_until_durable(context, (partition, start), *listed, to);
-                return context.done.extend(outcome.map(|outcome| (to, outcome)));
+                return context.reply(to, outcome);
             }
             Wait::Warm { .. }
             | Wait::Coordinator
@@ -108,20 +109,20 @@ impl Replicas {
         (partition, start): (TopicPartition, Offset),
         listed: Outcome,
         to: ReplyTo,
-    ) -> Option<Outcome> {
+    ) -> Poll<Outcome> {
         let leader = self.table.leader(partition);
         let Some((durable, replica)) = leader.and_then(|it| Some((it.log()?.durable_start_offset(), it))) else {
-            return Some(Outcome::refused(ErrorCode::NOT_LEADER_OR_FOLLOWER, ""));
+            return Ready(Outcome::refused(ErrorCode::NOT_LEADER_OR_FOLLOWER, ""));
         };
         if durable >= start {
-            return Some(listed);
+            return Ready(listed);
         }
         let waiter = context.next_id();
         replica.watch(Isolation::HighWatermark, waiter);
         let wait = Wait::DurableStart { partition, start, listed: Box::new(listed) };
         context.waits.insert(waiter, Waiting { to, wait });
         self.checkpoint_start(partition);
-        None
+        Pending
     }
 
     /// Requests a checkpoint if the log start offset has risen.
@@ -139,22 +140,22 @@ impl Replicas {
         if let Wait::Remote { partition, op, until } = wait {
             self.work.remote_waiters.remove(&(partition, waiter));
             let outcome = self.read_remote(context, partition, op, until, to);
-            return context.done.extend(outcome.map(|outcome| (to, outcome)));
+            return context.reply(to, outcome);
         }
         if let Wait::LogStart { partition, offset, until } = wait {
             let outcome = self.perform_partition(context, partition, PartitionOp::AwaitLogStart { offset, until }, to);
-            return context.done.extend(outcome.map(|outcome| (to, outcome)));
+            return context.reply(to, outcome);
         }
         if let Wait::Leadership { partition, read, until, .. } = wait {
             let outcome = match self.table.replica(partition).map(|replica| replica.is_checking_leadership()) {
                 Some(true) => self.await_leadership(context, partition, read, until, to),
                 Some(false) => self.fetch(context, partition, &read, to),
-                None => Some(Outcome::refused(
+                None => Ready(Outcome::refused(
                     ErrorCode::NOT_LEADER_OR_FOLLOWER,
                     "this broker no longer hosts the partition",
                 )),
             };
-            return context.done.extend(outcome.map(|outcome| (to, outcome)));
+            return context.reply(to, outcome);
         }
         if let Wait::Produce { partition, .. } = wait
             && let Some(replica) = self.table.replica(partition)
@@ -204,7 +205,7 @@ pub(super) fn await_log_start(
     offset: Offset,
     until: Instant,
     to: ReplyTo,
-) -> Option<Outcome> {
+) -> Poll<Outcome> {
     let state = context.image.partition(partition);
     let log_start_offset = replica.low_watermark(|node| state.is_some_and(|state| state.counts_on(node)));
     types::mark!(
@@ -215,13 +216,13 @@ pub(super) fn await_log_start(
     if log_start_offset >= offset {
         // The request awaits the checkpoint of `offset`, but not that of a later deletion.
         let durable = replica.log().map_or(offset, |log| log.durable_start_offset().max(offset));
-        return Some(Outcome::Deleted { log_start_offset: log_start_offset.min(durable) });
+        return Ready(Outcome::Deleted { log_start_offset: log_start_offset.min(durable) });
     }
     if context.now.at >= until {
-        return Some(Outcome::refused(ErrorCode::REQUEST_TIMED_OUT, "timed out waiting for the followers to delete"));
+        return Ready(Outcome::refused(ErrorCode::REQUEST_TIMED_OUT, "timed out waiting for the followers to delete"));
     }
     let waiter = context.next_id();
     context.set_timer(context.now.at.plus_ms(LOG_START_POLL_MS).min(until), Deadline::Waiter(waiter));
     context.waits.insert(waiter, Waiting { to, wait: Wait::LogStart { partition, offset, until } });
-    None
+    Pending
 }

@@ -8,10 +8,11 @@ use crate::interface::operation::{Outcome, PartitionOp, ReplyTo};
 use crate::replicas::Replicas;
 use crate::replicas::partitions::failed;
 use replica::{Failure, Isolation, ListedOffset, OffsetSpec, Slice};
+use std::task::Poll::{self, Pending, Ready};
 use types::{ErrorCode, Instant, LeaderEpoch, Offset, Timestamp, TopicPartition};
 
 impl Replicas {
-    /// Performs the operation if its records are cached, and otherwise lets it wait. `None` if its outcome comes later.
+    /// Performs the operation if its records are cached, and otherwise lets it wait.
     pub(in crate::replicas) fn read_remote(
         &mut self,
         context: &mut Context,
@@ -19,7 +20,7 @@ impl Replicas {
         op: PartitionOp,
         until: Instant,
         to: ReplyTo,
-    ) -> Option<Outcome> {
+    ) -> Poll<Outcome> {
         let is_late = context.now.at >= until;
         let wait = match &op {
             PartitionOp::Fetch(read) => match self.download(context, partition, read.offset) {
@@ -30,12 +31,12 @@ impl Replicas {
             &PartitionOp::ListOffset { spec: OffsetSpec::At(timestamp), isolation, current_leader_epoch } => match self
                 .offset_for_timestamp(context, partition, timestamp, (isolation, current_leader_epoch))
             {
-                Ok(Some(listed)) => return Some(Outcome::Listed(listed)),
+                Ok(Some(listed)) => return Ready(Outcome::Listed(listed)),
                 Ok(None) if is_late => {
-                    return Some(Outcome::refused(ErrorCode::REQUEST_TIMED_OUT, "timed out reading remote storage"));
+                    return Ready(Outcome::refused(ErrorCode::REQUEST_TIMED_OUT, "timed out reading remote storage"));
                 }
                 Ok(None) => remote::Wait::Pending,
-                Err(failure) => return Some(failed(failure)),
+                Err(failure) => return Ready(failed(failure)),
             },
             PartitionOp::DeleteRecords { .. } | PartitionOp::Upload { .. } => {
                 return self.perform_partition(context, partition, op, to);
@@ -43,7 +44,7 @@ impl Replicas {
             _ => unreachable!("no other operation reads remote records"),
         };
         if is_late {
-            return Some(self.give_up_download(partition, wait));
+            return Ready(self.give_up_download(partition, wait));
         }
         self.await_remote(context, (partition, op), until, to)
     }
@@ -54,12 +55,12 @@ impl Replicas {
         (partition, op): (TopicPartition, PartitionOp),
         until: Instant,
         to: ReplyTo,
-    ) -> Option<Outcome> {
+    ) -> Poll<Outcome> {
         let waiter = context.next_id();
         self.work.remote_waiters.insert((partition, waiter));
         context.waits.insert(waiter, Waiting { to, wait: Wait::Remote { partition, op, until } });
         context.set_timer(until, Deadline::Waiter(waiter));
-        None
+        Pending
     }
 
     pub(in crate::replicas) fn delete_records(
@@ -68,7 +69,7 @@ impl Replicas {
         partition: TopicPartition,
         (before, upload_until): (Offset, Instant),
         to: ReplyTo,
-    ) -> Option<Outcome> {
+    ) -> Poll<Outcome> {
         let replica = self.table.replica(partition).expect("the caller has found it");
         let before = if before == Offset::NONE { replica.high_watermark() } else { before };
         if let Some((remote, log)) = self.remote.as_mut().filter(|remote| remote.is_active).zip(replica.log())
@@ -102,7 +103,7 @@ impl Replicas {
             remote.manager.note_deletion(context.now, partition, *start);
         }
         self.touch(partition);
-        Some(deleted.map_or_else(failed, |log_start_offset| Outcome::Deleted { log_start_offset }))
+        Ready(deleted.map_or_else(failed, |log_start_offset| Outcome::Deleted { log_start_offset }))
     }
 
     /// Unlike DeleteRecords, which applications send all the time, it also waits for retries and for open transactions.
@@ -112,19 +113,19 @@ impl Replicas {
         partition: TopicPartition,
         (end, until): (Option<Offset>, Instant),
         to: ReplyTo,
-    ) -> Option<Outcome> {
+    ) -> Poll<Outcome> {
         let replica = self.table.peek(partition).expect("the caller has found it");
         let offset = end.or(replica.log().map(log::Log::end_offset)).unwrap_or(Offset::ZERO);
         let active = self.remote.as_mut().filter(|remote| remote.is_active).zip(replica.log());
         if !active.is_some_and(|(remote, log)| remote.manager.expedite(context.now, partition, log, offset)) {
-            return Some(Outcome::Listed(ListedOffset {
+            return Ready(Outcome::Listed(ListedOffset {
                 offset,
                 timestamp: Timestamp::NONE,
                 leader_epoch: replica.leader_epoch(),
             }));
         }
         if context.now.at >= until {
-            return Some(Outcome::refused(ErrorCode::REQUEST_TIMED_OUT, "timed out uploading to remote storage"));
+            return Ready(Outcome::refused(ErrorCode::REQUEST_TIMED_OUT, "timed out uploading to remote storage"));
         }
         self.await_remote(context, (partition, PartitionOp::Upload { end: Some(offset), until }), until, to)
     }
@@ -189,7 +190,7 @@ impl Replicas {
             };
             context.cancel_timer(until, Deadline::Waiter(waiter));
             let outcome = self.read_remote(context, partition, op, until, to);
-            context.done.extend(outcome.map(|outcome| (to, outcome)));
+            context.reply(to, outcome);
         }
     }
 }

@@ -33,6 +33,7 @@ use log::{Evidence, Identity, Summary, Trust};
 use metadata::Partition;
 use plan::{Next, Plan, Situation};
 use std::collections::{BTreeMap, BTreeSet};
+use std::task::Poll::{self, Pending, Ready};
 use types::{ErrorCode, Instant, LeaderEpoch, Offset, TopicPartition};
 
 /// The most jobs and requests at a time. Each may hold a few megabytes.
@@ -401,19 +402,19 @@ impl Replicas {
         self.load_again(context, stored, Some(Stage::Loading(ending)));
     }
 
-    /// Reads records for another broker's repair. `None` if the outcome comes later.
+    /// Reads records for another broker's repair.
     pub(super) fn salvage(
         &mut self,
         context: &mut Context,
         partition: TopicPartition,
         wanted: Wanted,
         to: ReplyTo,
-    ) -> Option<Outcome> {
+    ) -> Poll<Outcome> {
         let entry = self.table.hosted(partition).filter(|entry| self.directories.is_online(entry.directory()));
         let plan = self.table.peek_repair(partition).map(|repair| &repair.plan);
         let entry = entry.filter(|_| !plan.is_some_and(Plan::may_be_foreign));
         let Some(entry) = entry.filter(|entry| !self.is_held(partition) && entry.state().replica().is_some()) else {
-            return Some(Outcome::refused(ErrorCode::REPLICA_NOT_AVAILABLE, ""));
+            return Ready(Outcome::refused(ErrorCode::REPLICA_NOT_AVAILABLE, ""));
         };
         let [row, _] = entry.rows(partition);
         let name = replica_dirs::name(entry.topic(), partition.partition);
@@ -437,6 +438,6 @@ impl Replicas {
             wanted,
         };
         context.start_job(JobFor::Salvage(to), Job::Repair(Box::new(RepairJob::Salvage(job))));
-        None
+        Pending
     }
 }

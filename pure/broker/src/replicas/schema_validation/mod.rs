@@ -38,6 +38,7 @@ use refreshes::{Evidence, Refreshes};
 use retries::Retries;
 use slices::Slices;
 use std::collections::{BTreeMap, VecDeque};
+use std::task::Poll::{self, Pending, Ready};
 use types::{ErrorCode, Instant, ProducerId, Text, TopicId, TopicPartition};
 
 const WAIT_MAX_MS: u64 = 5_000;
@@ -141,7 +142,7 @@ impl Replicas {
         partition: TopicPartition,
         op: PartitionOp,
         to: ReplyTo,
-    ) -> Option<Outcome> {
+    ) -> Poll<Outcome> {
         let PartitionOp::Produce { records, acknowledge, claim } = op else { unreachable!("it applies to no other") };
         let Ok(header) = Header::parse(&records) else {
             // The append parses it in the same way, and reports the error.
@@ -209,7 +210,7 @@ impl Replicas {
         }
     }
 
-    fn hold(&mut self, context: &mut Context, append: Append) -> Option<Outcome> {
+    fn hold(&mut self, context: &mut Context, append: Append) -> Poll<Outcome> {
         if self.held.bytes() >= HeldMemory::bytes_max(context).min(HELD_BYTES_MAX) {
             let reason = "too many requests are waiting for the schema registry".to_owned();
             return self.conclude(context, append, Verdict::Retry(reason));
@@ -224,10 +225,10 @@ impl Replicas {
             earlier.until = append.until;
         }
         queue.push_back(append);
-        None
+        Pending
     }
 
-    fn conclude(&mut self, context: &mut Context, append: Append, verdict: Verdict) -> Option<Outcome> {
+    fn conclude(&mut self, context: &mut Context, append: Append, verdict: Verdict) -> Poll<Outcome> {
         let Append { partition, header, records, acknowledge, claim, to, .. } = append;
         match verdict {
             Verdict::Retry(_) => self.schemas.retries.expect(context, partition, &header),
@@ -255,7 +256,7 @@ impl Replicas {
         };
         context.metrics.append_refused(partition.topic, rejected.code);
         let log = self.table.peek(partition).and_then(|replica| replica.log());
-        Some(Outcome::Rejected { rejected, log_start_offset: log.map(log::Log::start_offset) })
+        Ready(Outcome::Rejected { rejected, log_start_offset: log.map(log::Log::start_offset) })
     }
 
     pub(crate) fn schemas_refreshed(&mut self, context: &mut Context, result: Result<Snapshot, String>) {
@@ -292,7 +293,7 @@ impl Replicas {
                 let to = append.to;
                 self.held.remove(to);
                 let outcome = self.conclude(context, append, verdict);
-                context.done.extend(outcome.map(|outcome| (to, outcome)));
+                context.reply(to, outcome);
             }
             if let Some(first) = queue.front() {
                 if first.progress.is_none() {
