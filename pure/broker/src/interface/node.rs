@@ -38,6 +38,7 @@ impl Listener {
 #[derive(Clone, Debug)]
 pub struct Node {
     pub id: NodeId,
+    /// From `meta.properties`. The metadata image does not have it.
     pub cluster_id: Text,
     /// Of the log directory with the metadata log.
     pub directory_id: Uuid,

@@ -38,9 +38,11 @@ pub struct Leadership {
 
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Image {
-    /// Not in the log: the image's owner sets it from the data directory.
+    /// Always empty. It remains for programs that were written against an earlier release.
+    #[deprecated = "the cluster id is not in the metadata log, but in `meta.properties`"]
     pub cluster_id: Text,
-    /// The active controller, if known. Not in the log: the image's owner sets it from the quorum.
+    /// Always `None`, and kept for the same reason.
+    #[deprecated = "the active controller is not in the metadata log, but known to the quorum"]
     pub leadership: Option<Leadership>,
     /// The offset of the last applied record, set when the image is published to the shards.
     pub offset: i64,
