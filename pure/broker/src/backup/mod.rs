@@ -36,6 +36,9 @@ pub(crate) struct Backups {
     backed_up_offset: Option<i64>,
     /// When it last started a job.
     started_at: Option<Instant>,
+    /// This broker is gathering or sending a report of its uploads.
+    is_reporting: bool,
+    report_due_at: Instant,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -102,6 +105,23 @@ impl Active {
 }
 
 impl Backups {
+    pub fn is_report_due(&self, now: Instant) -> bool {
+        now >= self.report_due_at
+    }
+
+    /// If it returns true, `end_report` must follow.
+    pub fn begin_report(&mut self, context: &Context) -> bool {
+        let begins = self.may_write(context) && !std::mem::replace(&mut self.is_reporting, true);
+        if begins {
+            self.report_due_at = context.now.at.plus_ms(context.remote_tuning().backup_interval_ms());
+        }
+        begins
+    }
+
+    pub fn end_report(&mut self) {
+        self.is_reporting = false;
+    }
+
     pub fn new(storage: Option<Arc<remote::Storage>>) -> Backups {
         Backups { storage, ..Backups::default() }
     }

@@ -9,6 +9,7 @@ use crate::requests::{Request, SlotId};
 use bytes::Bytes;
 use metadata::upgrade::{self, Capability};
 use metadata::{Image, MetadataVersion};
+use std::collections::BTreeMap;
 use types::codec::{DecodeError, Reader};
 use types::{Instant, NodeId};
 use wire::ApiKey;
@@ -60,10 +61,13 @@ impl Remainder {
     }
 }
 
-/// The requests that wait for a controller.
+/// The requests that wait to be forwarded.
 #[derive(Default)]
 pub(crate) struct Forwardings {
+    /// Those that wait for a controller.
     waiting: Vec<Forwarding>,
+    /// DeleteTopics requests that wait for uploads.
+    pub held_deletions: BTreeMap<SlotId, Bytes>,
 }
 
 impl Forwardings {

@@ -12,6 +12,13 @@ use metadata::balancer::{Load, Mode, Policy, next_directory_move};
 use metadata::controller::Command;
 use types::ErrorCode;
 
+#[derive(Default)]
+pub(super) struct Balancing {
+    /// Only on the active controller.
+    pub balancer: Option<Box<Balancer>>,
+    reporter: balancer::Reporter,
+}
+
 impl Shard {
     pub(super) fn drive_balancer(&mut self) {
         let now = self.context.now.at;
@@ -19,24 +26,27 @@ impl Shard {
         let (policy, voters) = (self.policy(), self.voters());
         let may_run = !self.context.stopping && self.membership.follows_controller() && self.pause(&voters).is_none();
         let epoch = self.membership.active_epoch().filter(|_| may_run);
-        if self.balancer.as_ref().map(|it| it.epoch) != epoch {
-            self.balancer = epoch.map(|epoch| Box::new(Balancer::new(epoch, now)));
+        if self.balancing.balancer.as_ref().map(|it| it.epoch) != epoch {
+            self.balancing.balancer = epoch.map(|epoch| Box::new(Balancer::new(epoch, now)));
         }
         if may_run {
             self.report_load();
         }
-        let Some((balancer, epoch)) = self.balancer.as_mut().zip(epoch) else { return };
+        let Some((balancer, epoch)) = self.balancing.balancer.as_mut().zip(epoch) else { return };
         let shard_op = match balancer.tick(&mut self.context, &policy, voters.as_ref()) {
             None => return,
             Some(Action::Move(orders)) => ShardOp::controller(Command::MoveReplicas(orders)),
             Some(Action::ChangeVoters(call)) => ShardOp::Quorum(Box::new(quorum::Request { cluster_id: None, call })),
         };
         // What fails is planned again.
-        let step = Step::one(shard_op, move |shard: &mut Shard, _| {
-            shard.balancer.iter_mut().filter(|it| it.epoch == epoch).for_each(|it| it.acted(shard.context.now.at));
-            Step::Silent
+        self.run_internal(shard_op, move |shard, _| {
+            shard
+                .balancing
+                .balancer
+                .iter_mut()
+                .filter(|it| it.epoch == epoch)
+                .for_each(|it| it.acted(shard.context.now.at));
         });
-        self.run(INTERNAL, step);
     }
 
     fn policy(&self) -> Policy {
@@ -60,7 +70,7 @@ impl Shard {
             return Outcome::refused(ErrorCode::NOT_CONTROLLER, "");
         }
         let (policy, voters) = (self.policy(), self.voters());
-        Outcome::Plan(Box::new(match &self.balancer {
+        Outcome::Plan(Box::new(match &self.balancing.balancer {
             Some(balancer) => balancer.view(&self.context, policy, voters.as_ref()),
             None => {
                 let (pause, starting) = (self.pause(&voters), "the controller has not planned yet");
@@ -81,7 +91,7 @@ impl Shard {
     fn report_load(&mut self) {
         let Some(epoch) = self.context.image.broker(self.context.node.id).map(|broker| broker.epoch) else { return };
         let can_move = self.context.image.brokers().nth(1).is_some() || self.replicas.directories.iter().len() > 1;
-        if !can_move || !self.load_reporter.begin(self.context.now.at, self.membership.controller()) {
+        if !can_move || !self.balancing.reporter.begin(self.context.now.at, self.membership.controller()) {
             return;
         }
         let shard_ops = self.context.node.data_shards().map(|shard| ShardOp::Load { shard }).collect();
@@ -93,13 +103,13 @@ impl Shard {
                     samples.extend(own_samples);
                 }
             }
-            let load = shard.load_reporter.load(&shard.context, directories, &samples);
+            let load = shard.balancing.reporter.load(&shard.context, directories, &samples);
             let moved = shard.even_out_directories(&load, &samples);
             let (broker, voter_endpoint) = (shard.context.node.id, shard.membership.voter_endpoint(&shard.context));
             let report = ControllerOp::ReportLoad(LoadReport { broker, epoch, voter_endpoint, load });
             let shard_ops = [ShardOp::Controller(Box::new(report))].into_iter().chain(moved).collect();
             Step::all(shard_ops, |shard: &mut Shard, outcomes| {
-                shard.load_reporter.finish(&shard.policy(), matches!(outcomes.first(), Some(Outcome::Changed)));
+                shard.balancing.reporter.finish(&shard.policy(), matches!(outcomes.first(), Some(Outcome::Changed)));
                 Step::Silent
             })
         });
@@ -111,12 +121,13 @@ impl Shard {
         let is_moving = samples.iter().any(|sample| sample.is_moving);
         // After a start, it waits as long as the controller does.
         let first = || now.plus_ms(balancer::restart_settle_ms(&self.context, &policy));
-        let settle_at = *self.load_reporter.directories_settle_at.get_or_insert_with(first);
+        let settle_at = *self.balancing.reporter.directories_settle_at.get_or_insert_with(first);
         let is_maintained = self.context.image.nodes_in_maintenance().next().is_some();
         let may_start = policy.balancing == Mode::On && !is_maintained && !is_moving && now >= settle_at;
         let next = may_start.then(|| next_directory_move(&self.context.image, &policy, load)).flatten();
         if is_moving || next.is_some() {
-            self.load_reporter.directories_settle_at = Some(now.plus_ms(balancer::settle_ms(&self.context, &policy)));
+            self.balancing.reporter.directories_settle_at =
+                Some(now.plus_ms(balancer::settle_ms(&self.context, &policy)));
         }
         next.map(|(partition, directory)| ShardOp::Partition { partition, op: PartitionOp::MoveTo { directory } })
     }

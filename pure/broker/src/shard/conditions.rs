@@ -2,17 +2,16 @@
 //! the metadata log.
 
 use crate::conditions::{Probes, Reporter, Sampler, Supervisor, has_completed_maintenance};
-use crate::interface::condition::{Awaited, ConditionReport, Findings, Stall};
+use crate::interface::condition::{Awaited, ConditionReport, Findings, MaintenanceRequest, Stall};
 use crate::interface::operation::{ControllerOp, Outcome, ShardOp};
 use crate::interface::{ConnId, Level, LogFields, Message};
 use crate::shard::Shard;
-use crate::shard::internal_requests::INTERNAL;
 use crate::shard::requests::Step;
 use metadata::condition::{Condition, Demotion, Fitness, Policy};
-use metadata::controller::{Command, Heartbeat};
+use metadata::controller::{Command, Heartbeat, Reservation};
 use metadata::names::{CONSUMER_OFFSETS, TRANSACTION_STATE};
 use metadata::upgrade;
-use types::{NodeId, ShardId, TopicPartition};
+use types::{NodeId, ShardId, Timestamp, TopicPartition};
 
 /// A client that starts asks for metadata several times within this time.
 const MISLED_MS_MAX: u64 = 2_000;
@@ -116,13 +115,11 @@ impl Shard {
             return;
         }
         let shard_op = ShardOp::Controller(Box::new(ControllerOp::ReportCondition(report)));
-        let step = Step::one(shard_op, |shard: &mut Shard, outcome| {
+        self.run_internal(shard_op, |shard, outcome| {
             if shard.conditions.reporter.sent(!matches!(outcome, Outcome::Changed)) {
                 shard.report_condition();
             }
-            Step::Silent
         });
-        self.run(INTERNAL, step);
     }
 
     pub(super) fn receive_condition(&mut self, report: ConditionReport) {
@@ -210,6 +207,21 @@ impl Shard {
             None => {}
         }
         self.membership.decide(context, &Command::SetDemotion { broker, demotion });
+    }
+
+    /// On the active controller.
+    pub(super) fn maintenance_command(&mut self, request: MaintenanceRequest) -> Command {
+        let MaintenanceRequest { node, holder, duration_ms, takes_over, allows_downtime } = request;
+        if duration_ms == 0 {
+            return Command::EndMaintenance { node };
+        }
+        let (now, policy) = (self.context.now, self.demotion_policy());
+        let stalled = self.conditions.supervisor.as_ref().map(|it| it.stalled(&self.context.image, now.at, &policy));
+        let mut unresponsive = stalled.unwrap_or_default();
+        unresponsive.extend(self.membership.silent_voters(&self.context));
+        unresponsive.extend(self.context.image.brokers().filter(|it| !it.is_alive()).map(|it| it.id));
+        let until = Timestamp(now.wall.0.saturating_add_unsigned(duration_ms));
+        Command::BeginMaintenance(Reservation { node, holder, until, takes_over, allows_downtime, unresponsive })
     }
 
     fn end_completed_maintenance(&mut self) {

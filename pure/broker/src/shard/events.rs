@@ -8,8 +8,6 @@ use crate::membership;
 use crate::replicas;
 use crate::requests::peers::Completions;
 use crate::shard::Shard;
-use crate::shard::internal_requests::INTERNAL;
-use crate::shard::requests::Step;
 use metadata::names::{CONSUMER_OFFSETS, SHARE_GROUP_STATE};
 use types::{NodeId, ShardId, TopicPartition};
 use wire::Call;
@@ -31,7 +29,7 @@ impl Shard {
                 replicas::Event::Fired { waiter, code } => {
                     if !self.shares.fired(&mut self.context, &mut self.replicas, waiter)
                         && !self.groups.host().fired(&mut self.context, &mut self.replicas, waiter, code)
-                        && !self.share_state_fired(waiter, code)
+                        && !self.share_state.host.fired(&mut self.context, &mut self.replicas, waiter, code)
                     {
                         self.transactions.fired(&mut self.context, &mut self.replicas, waiter, code);
                     }
@@ -64,12 +62,12 @@ impl Shard {
         match (topic.as_deref(), leads) {
             (Some(CONSUMER_OFFSETS), true) => self.groups.begin(context, replicas, partition),
             (Some(CONSUMER_OFFSETS), false) => self.groups.host().unhost(context, partition.partition),
-            (Some(SHARE_GROUP_STATE), leads) => self.lead_share_state(partition, leads),
+            (Some(SHARE_GROUP_STATE), leads) => self.share_state.lead(context, replicas, partition, leads),
             (Some(_), leads) => self.transactions.lead(context, replicas, partition, leads),
             (None, _) => {
                 self.groups.host().unhost_deleted(context);
                 self.transactions.host().unhost_deleted(context);
-                self.unhost_deleted_share_state();
+                self.share_state.host.unhost_deleted(context);
             }
         }
     }
@@ -79,11 +77,9 @@ impl Shard {
         while let Some(events) = self.transactions.next_event() {
             match events {
                 coordinators::Event::Perform { shard_ops, then } => {
-                    let step = Step::all(shard_ops, |shard: &mut Shard, outcomes| {
+                    self.run_all_internal(shard_ops, |shard, outcomes| {
                         then(&mut shard.transactions, &mut shard.context, &mut shard.replicas, outcomes);
-                        Step::Silent
                     });
-                    self.run(INTERNAL, step);
                 }
                 coordinators::Event::SendRpc { encoded, then } => {
                     let then = Box::new(|shard: &mut Shard, result| {
@@ -120,11 +116,9 @@ impl Shard {
                     self.membership.producer_ids.allow_retry();
                 }
                 membership::Event::Decide(shard_op) => {
-                    let step = Step::one(ShardOp::Controller(Box::new(shard_op)), |shard: &mut Shard, outcome| {
+                    self.run_internal(ShardOp::Controller(Box::new(shard_op)), |shard, outcome| {
                         shard.membership.on_lifecycle_response(&mut shard.context, outcome);
-                        Step::Silent
                     });
-                    self.run(INTERNAL, step);
                 }
                 membership::Event::SendRpc { encoded, then } => {
                     let then =

@@ -25,7 +25,7 @@ impl Shard {
         let own = if self.context.me == ShardId(0) { self.membership.health_issues(&self.context) } else { Vec::new() };
         let mut all: Vec<HealthIssue> = own.into_iter().chain(self.replicas.health_issues(&self.context)).collect();
         all.extend(self.membership.quorum_warning(&self.context));
-        all.extend(self.balancer.iter().flat_map(|balancer| balancer.health_issues(&self.context)));
+        all.extend(self.balancing.balancer.iter().flat_map(|balancer| balancer.health_issues(&self.context)));
         all.extend(self.policies.warning());
         all.extend(self.conditions.sampler.health_issues(&self.context));
         if self.context.me == ShardId(0) {

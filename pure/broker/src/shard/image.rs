@@ -10,6 +10,13 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering::SeqCst;
 use types::ShardId;
 
+/// Exists while a `Message::ApplySlice` is on its way.
+#[derive(Default)]
+pub(super) struct PlannedSlice {
+    /// The images to acknowledge to shard 0 once all their slices are applied.
+    unacknowledged: Vec<u64>,
+}
+
 impl Shard {
     /// Opens this shard's partitions, on the first image.
     pub(crate) fn open(&mut self) {
@@ -84,8 +91,8 @@ impl Shard {
         if !deleted.is_empty() {
             self.groups.forget_offsets(&mut self.context, &mut self.replicas, &deleted);
         }
-        self.groups_image_changed(&last, delta);
-        self.share_state_image_changed(&last, delta);
+        self.groups.image_changed(&self.context, &last, delta);
+        self.share_state.image_changed(&mut self.context, &mut self.replicas, delta);
         self.shares.image_changed(&mut self.context, &mut self.replicas, delta);
         if !delta.brokers.is_empty() && self.context.time.confirmed().is_none() {
             self.clock_check.request();
@@ -94,28 +101,27 @@ impl Shard {
     }
 
     fn plan_slice(&mut self) {
-        if self.replicas.has_unapplied() && !std::mem::replace(&mut self.is_slice_planned, true) {
+        if self.replicas.has_unapplied() && self.slice.is_none() {
+            self.slice = Some(PlannedSlice::default());
             self.context.send_to_shard(self.context.me, Message::ApplySlice);
         }
     }
 
     pub(super) fn apply_slice(&mut self) {
-        self.is_slice_planned = false;
+        let PlannedSlice { unacknowledged } = self.slice.take().unwrap_or_default();
         self.replicas.apply_slice(&mut self.context);
         self.route_replica_events();
         if !self.replicas.has_unapplied() {
             self.shares.advance_all(&mut self.context, &mut self.replicas);
         }
         self.plan_slice();
-        self.acknowledge_images();
+        unacknowledged.into_iter().for_each(|number| self.acknowledge_image(number));
     }
 
-    pub(super) fn acknowledge_images(&mut self) {
-        if self.is_slice_planned {
-            return;
-        }
-        for number in self.unacknowledged_images.drain(..) {
-            self.context.send_to_shard(ShardId(0), Message::ImageSeen { number });
+    pub(super) fn acknowledge_image(&mut self, number: u64) {
+        match &mut self.slice {
+            Some(slice) => slice.unacknowledged.push(number),
+            None => self.context.send_to_shard(ShardId(0), Message::ImageSeen { number }),
         }
     }
 

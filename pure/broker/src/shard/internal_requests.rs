@@ -1,79 +1,56 @@
-//! Operations that the shard starts itself: checkpoints, shutdown, replica fetches and requests to the controller.
+//! Operations that the shard starts itself: checkpoints, replica fetches and requests to the controller.
 
+use crate::interface::ConnId;
 use crate::interface::operation::{ControllerOp, Outcome, PartitionOp, ShardOp};
-use crate::interface::{ConnId, Message, Output};
 use crate::membership::producer_ids;
 use crate::replication::Range;
 use crate::requests::SlotId;
 use crate::shard::Shard;
 use crate::shard::requests::Step;
 use metadata::controller::Reply;
-use types::{Offset, ShardId, TopicPartition};
+use types::{Offset, TopicPartition};
 
 /// The slot of operations that belong to no client request.
 pub(crate) const INTERNAL: SlotId = SlotId { connection: ConnId(u64::MAX), number: 0 };
 
 impl Shard {
+    /// Runs an operation on the shard that owns it. `then` runs here, possibly before this call returns.
+    pub(super) fn run_internal(&mut self, op: ShardOp, then: impl FnOnce(&mut Shard, Outcome) + Send + 'static) {
+        self.run_all_internal(vec![op], |shard, mut outcomes| then(shard, outcomes.remove(0)));
+    }
+
+    pub(super) fn run_all_internal(
+        &mut self,
+        ops: Vec<ShardOp>,
+        then: impl FnOnce(&mut Shard, Vec<Outcome>) + Send + 'static,
+    ) {
+        let step = Step::all(ops, |shard, outcomes| {
+            then(shard, outcomes);
+            Step::Silent
+        });
+        self.run(INTERNAL, step);
+    }
+
     /// Gathers the rows of all shards, if a checkpoint is needed now.
     pub(crate) fn drive_checkpoints(&mut self) {
         if !self.checkpoints.begin_round(&mut self.context) {
             return;
         }
         let shard_ops = self.context.node.data_shards().map(|shard| ShardOp::Checkpoint { shard }).collect();
-        let step = Step::all(shard_ops, |shard: &mut Shard, outcomes| {
+        self.run_all_internal(shard_ops, |shard, outcomes| {
             let rows = outcomes.into_iter().map(|outcome| match outcome {
                 Outcome::Checkpoint(rows) => Some(rows),
                 _ => None,
             });
             shard.checkpoints.gathered(&mut shard.context, rows.collect());
-            Step::Silent
         });
-        self.run(INTERNAL, step);
     }
 
     /// Lets a replica continue after the next checkpoint. One that fails is repeated anyway, and must not block the replica.
     pub(crate) fn await_checkpoint(&mut self, partition: TopicPartition, move_id: Option<u64>) {
-        let step = Step::one(ShardOp::AwaitCheckpoint, move |shard: &mut Shard, _| {
+        self.run_internal(ShardOp::AwaitCheckpoint, move |shard, _| {
             shard.replicas.checkpointed(&mut shard.context, partition, move_id);
-            Step::Silent
         });
-        self.run(INTERNAL, step);
-    }
-
-    /// Stops all shards, once membership allows it.
-    pub(crate) fn leave(&mut self) {
-        if !self.context.stopping && self.membership.may_leave(&mut self.context) {
-            self.context.broadcast(|| Message::Stop);
-            self.stop();
-        }
-    }
-
-    /// Persists the state that lets the next start skip recovery, then reports that this shard has stopped.
-    pub(crate) fn stop(&mut self) {
-        if std::mem::replace(&mut self.context.stopping, true) {
-            return;
-        }
-        self.replicas.expire_validations(&mut self.context);
-        self.replicas.release_delayed(&mut self.context);
-        self.membership.close(&mut self.context);
-        self.route_membership_events();
-        self.replicas.close(&mut self.context);
-    }
-
-    /// Shard 0 closes its logs last, and then stores the rows of all shards.
-    pub(crate) fn finish_stopping(&mut self) {
-        let is_first = self.context.me == ShardId(0);
-        if is_first && !self.checkpoints.may_finish(&self.context) {
-            return;
-        }
-        let Some((rows, recovered)) = self.replicas.finish_closing(&mut self.context) else { return };
-        if is_first {
-            self.checkpoints.shard_closed(rows, recovered);
-            self.checkpoints.finish(&mut self.context, self.membership.last_broker_epoch());
-        } else {
-            self.context.send_to_shard(ShardId(0), Message::Closed { rows, recovered });
-        }
-        self.context.out.push(Output::Stopped);
     }
 
     /// Refunds bytes that the leader throttle counted but that did not fit in the response to a follower.
@@ -82,17 +59,15 @@ impl Shard {
             return;
         }
         let shard_op = |(partition, bytes)| ShardOp::Partition { partition, op: PartitionOp::Unsent { bytes } };
-        self.run(INTERNAL, Step::all(unsent.into_iter().map(shard_op).collect(), |_, _| Step::Silent));
+        self.run_all_internal(unsent.into_iter().map(shard_op).collect(), |_, _| {});
     }
 
     /// Sends pending directory assignments to the controller.
     pub(crate) fn send_assignments(&mut self) {
         if let Some(command) = self.replicas.next_assignments(&self.context) {
-            let step = Step::one(ShardOp::controller(command), |shard: &mut Shard, outcome| {
+            self.run_internal(ShardOp::controller(command), |shard, outcome| {
                 shard.replicas.assigned_by(&mut shard.context, outcome);
-                Step::Silent
             });
-            self.run(INTERNAL, step);
         }
     }
 
@@ -101,15 +76,13 @@ impl Shard {
         if self.context.stopping || self.context.is_control_shard() || !self.membership.producer_ids.begin_request() {
             return;
         }
-        let step = Step::one(producer_ids::allocate(&self.context), |shard: &mut Shard, outcome| {
+        self.run_internal(producer_ids::allocate(&self.context), |shard, outcome| {
             let ids = match outcome {
                 Outcome::Controller(Reply::AllocateProducerIds(ids)) => ids.ok(),
                 _ => None,
             };
             shard.membership.producer_ids.on_response(ids.as_ref());
-            Step::Silent
         });
-        self.run(INTERNAL, step);
     }
 
     /// Sends pending ISR changes to the controller.
@@ -118,11 +91,9 @@ impl Shard {
             return;
         };
         let shard_op = ShardOp::Controller(Box::new(ControllerOp::AlterPartition(proposals.clone())));
-        let step = Step::one(shard_op, move |shard: &mut Shard, outcome| {
+        self.run_internal(shard_op, move |shard, outcome| {
             shard.replication.proposed(&mut shard.context, &mut shard.replicas, proposals, outcome);
-            Step::Silent
         });
-        self.run(INTERNAL, step);
     }
 
     /// Sends the next request of each fetcher that is ready.

@@ -45,7 +45,9 @@ impl Shard {
             (JobFor::LoadTransactions(partition), JobDone::Read(read)) => {
                 self.transactions.was_read(&mut self.context, &mut self.replicas, partition, read)
             }
-            (JobFor::LoadShareState(partition), JobDone::Read(read)) => self.share_state_was_read(partition, read),
+            (JobFor::LoadShareState(partition), JobDone::Read(read)) => {
+                self.share_state.host.was_read(&mut self.context, &mut self.replicas, partition, read)
+            }
             (JobFor::Move { partition, id }, JobDone::Read(read)) => {
                 self.replicas.move_read(&mut self.context, partition, id, read)
             }
@@ -59,7 +61,7 @@ impl Shard {
             (JobFor::Remote { .. }, JobDone::Remote(done)) => self.replicas.remote_job_done(&mut self.context, *done),
             (target, JobDone::Repair(done)) => self.repair_job_done(&target, *done),
             (JobFor::Plan(epoch), JobDone::Planned(plan)) => {
-                if let Some(balancer) = self.balancer.as_mut().filter(|balancer| balancer.epoch == epoch) {
+                if let Some(balancer) = self.balancing.balancer.as_mut().filter(|balancer| balancer.epoch == epoch) {
                     balancer.planned(self.context.now.at, *plan);
                 }
             }

@@ -10,13 +10,11 @@ mod diagnostics;
 mod events;
 mod fetch_sessions;
 mod forwarding;
-mod groups;
 mod health;
 mod image;
 mod internal_requests;
 mod jobs;
 mod listener_probes;
-mod maintenance;
 mod memory;
 mod mirror_queries;
 mod repair;
@@ -24,6 +22,7 @@ pub(crate) mod requests;
 pub(crate) mod share;
 pub(crate) mod share_state;
 mod shareable_settings;
+mod shutdown;
 mod stop_check;
 mod strays;
 pub(crate) mod topic_deletion;
@@ -32,7 +31,7 @@ mod uploads;
 mod usage;
 
 use crate::backup::Backups;
-use crate::balancer::{self, Balancer};
+use crate::balancer;
 use crate::checkpoints::Checkpoints;
 use crate::clock_check::ClockCheck;
 use crate::context::{Context, Deadline};
@@ -50,7 +49,6 @@ use crate::log_dir::Directory;
 use crate::membership::Membership;
 use crate::replicas::Replicas;
 use crate::replication::Replication;
-use crate::requests::SlotId;
 use crate::requests::authorizer::AuthorizationCache;
 use crate::requests::calls::Calls;
 use crate::requests::client_metrics::PushedMetrics;
@@ -63,7 +61,6 @@ use crate::requests::quotas::Quotas;
 use crate::requests::sasl_authentication::SaslSessions;
 use crate::shard::requests::Api;
 use crate::share::Shares;
-use bytes::Bytes;
 use metadata::Image;
 use metadata::acl::Authorizer;
 use metadata::config::Settings;
@@ -85,9 +82,7 @@ pub(crate) struct Shard {
     pub(crate) quotas: Quotas,
     pub(crate) calls: Calls<Shard>,
     pub(crate) fetch_sessions: Sessions,
-    woken_fetches: fetch_sessions::Woken,
     pub(crate) client_metrics: PushedMetrics,
-    /// Requests that wait for a controller.
     pub(crate) forwardings: Forwardings,
     pub(crate) peers: Peers<Shard>,
     pub(crate) replicas: Replicas,
@@ -100,22 +95,15 @@ pub(crate) struct Shard {
     pub(crate) health: Health,
     clock_check: ClockCheck,
     conditions: conditions::Conditions,
-    own_stop: maintenance::OwnStop,
+    shutdown: shutdown::Shutdown,
     /// When each broker last responded to a probe of the stop check.
     probed_at: BTreeMap<NodeId, Instant>,
     diagnoses: diagnostics::Waiting,
     mirror_queries: diagnostics::Waiting,
     backups: Backups,
-    reporter: uploads::Reporter,
-    /// DeleteTopics requests that wait for uploads.
-    held_deletions: BTreeMap<SlotId, Bytes>,
-    /// Only on the active controller.
-    balancer: Option<Box<Balancer>>,
-    load_reporter: balancer::Reporter,
+    balancing: balancing::Balancing,
     checkpoints: Checkpoints,
-    /// The images to acknowledge to shard 0 once all their slices are applied.
-    unacknowledged_images: Vec<u64>,
-    is_slice_planned: bool,
+    slice: Option<image::PlannedSlice>,
 }
 
 /// The arguments of `Shard::new`.
@@ -157,16 +145,13 @@ impl Shard {
             shares: Shares::new(&context),
             replicas: Replicas::new(&context, parts.directories, parts.storage.clone()),
             backups: Backups::new(parts.storage),
-            reporter: Default::default(),
-            balancer: None,
-            load_reporter: Default::default(),
+            balancing: Default::default(),
             context,
             api: parts.api,
             sasl_sessions: SaslSessions::default(),
             policies: ListenerPolicies::default(),
             authorization,
             calls: Calls::default(),
-            woken_fetches: Default::default(),
             forwardings: Forwardings::default(),
             peers: Peers::default(),
             replication: Replication::default(),
@@ -177,11 +162,9 @@ impl Shard {
             health: Health::default(),
             clock_check: ClockCheck::default(),
             conditions: Default::default(),
-            own_stop: Default::default(),
+            shutdown: Default::default(),
             probed_at: BTreeMap::new(),
-            held_deletions: BTreeMap::new(),
-            unacknowledged_images: Vec::new(),
-            is_slice_planned: false,
+            slice: None,
         }
     }
 
@@ -291,6 +274,26 @@ impl Shard {
     }
 
     /// Processes follow-up work until nothing more can progress.
+    ///
+    /// A module never calls the modules above it. It queues an event or an outcome, and this loop passes those on, so no module
+    /// is entered while it is in the middle of a change. Timers run once, before the loop and after the input: a response beats
+    /// its own timeout, and a timer that is set for the current time cannot keep the loop running. Then, in each round:
+    ///
+    /// 1. **What changes replicas:** queued requests, new metadata images, and the markers of transactions. Partitions that have
+    ///    left a fetch session are unsubscribed before step 2 can report them to it.
+    /// 2. **What follows from that:** `fire_waiters` looks once at each replica that was touched, however often. It produces the
+    ///    changes for fetch sessions, and the events that tell coordinators of their commits and fetchers of their leaders.
+    /// 3. **Share state:** groups and share partitions both give commands to the persister, so it runs after them.
+    /// 4. **Requests to other nodes and shards**, after the steps that cause them, so that one AlterPartition, Fetch or checkpoint
+    ///    covers the whole round.
+    /// 5. **Outcomes** go to the calls that wait for them. A continuation may respond, which lets the connection's next request
+    ///    start, or perform more operations, so another round follows.
+    ///
+    /// For example, a follower's Fetch raises the high watermark and touches the replica. Step 2 fires the waiter of an
+    /// `acks=all` Produce, step 5 responds to it, and step 1 of the next round starts what was queued behind that request.
+    ///
+    /// Any step can queue work for an earlier one. Such a queue must be in the condition that ends the loop, or its work waits
+    /// for an unrelated input. The order also decides the order of outputs, so a change gives every simulation seed another run.
     fn settle(&mut self) {
         self.expire();
         loop {
@@ -328,7 +331,7 @@ impl Shard {
                     let (context, replicas) = (&mut self.context, &mut self.replicas);
                     if !self.groups.host().give_up_committing(context, replicas, waiter)
                         && !self.transactions.host().give_up_committing(context, replicas, waiter)
-                        && !self.share_state_timed_out(waiter)
+                        && !self.share_state.host.give_up_committing(context, replicas, waiter)
                     {
                         self.replicas.give_up(&mut self.context, waiter);
                     }
@@ -453,9 +456,11 @@ impl Shard {
             Message::Call { call, works: shard_ops } => self.serve(from, call, shard_ops),
             Message::Return { call, outcomes } => self.returned(call, outcomes),
             Message::Cancel { call } => self.replicas.forget_waits_of(&mut self.context, from, call),
-            Message::PartitionsChanged(changes) => self.note_partition_changes(changes),
+            Message::PartitionsChanged(changes) => {
+                changes.into_iter().for_each(|change| self.fetch_sessions.note_change(&mut self.context, change));
+            }
             Message::CloseFetchSession(session) => self.close_session(session),
-            Message::WakeFetches => self.wake_fetches(),
+            Message::WakeFetches => self.fetch_sessions.wake_fetches(&mut self.context),
             Message::Fetcher(message) => {
                 self.replication.take_message(&mut self.context, &mut self.replicas, from, message);
                 self.send_range_requests();
@@ -463,8 +468,7 @@ impl Shard {
             Message::Image { image, delta, shard_map, number } => {
                 self.context.shard_map = shard_map;
                 self.apply_image(image, &delta);
-                self.unacknowledged_images.push(number);
-                self.acknowledge_images();
+                self.acknowledge_image(number);
             }
             Message::ApplySlice => self.apply_slice(),
             Message::ImageSeen { number } => self.membership.image_seen(&mut self.context, from, number),
@@ -590,7 +594,7 @@ impl Shard {
     /// Gives reports to the modules that collect them, and the rest to the controller.
     fn perform_controller(&mut self, shard_op: ControllerOp, to: ReplyTo) -> Poll<Outcome> {
         let is_active = self.membership.active_epoch().is_some();
-        let shard_op = match (shard_op, &mut self.balancer) {
+        let shard_op = match (shard_op, &mut self.balancing.balancer) {
             (ControllerOp::ReportLoad(report), Some(balancer)) => {
                 balancer.receive(&self.context, report);
                 return Ready(Outcome::Changed);

@@ -5,8 +5,6 @@ use crate::interface::operation::{Outcome, ShardOp};
 use crate::interface::repair::{PeerRequest, PeerRequestKind, PeerResponse, RepairDone, ScrubRequest, ScrubState};
 use crate::interface::rpc::{Rpc, RpcChannel};
 use crate::shard::Shard;
-use crate::shard::internal_requests::INTERNAL;
-use crate::shard::requests::Step;
 use log::repair::{Anchor, Neighbors, Salvaged, Wanted};
 use types::{ErrorCode, LeaderEpoch, Offset, Text, TopicPartition};
 use wire::scrub_replicas_request::ScrubbedTopic;
@@ -17,11 +15,9 @@ pub(super) const TIMEOUT_MS: u64 = 10_000;
 impl Shard {
     pub(super) fn drive_repairs(&mut self) {
         if let Some(command) = self.replicas.next_log_reports(&mut self.context) {
-            let step = Step::one(ShardOp::controller(command), |shard: &mut Shard, outcome| {
+            self.run_internal(ShardOp::controller(command), |shard, outcome| {
                 shard.replicas.logs_reported(&mut shard.context, outcome);
-                Step::Silent
             });
-            self.run(INTERNAL, step);
         }
         for request in self.replicas.drive_repairs(&mut self.context).into_iter().chain(self.replication.take_scrubs())
         {

@@ -56,7 +56,7 @@ impl Shard {
     pub(crate) fn close_share_sessions(&mut self, connection: ConnId) {
         for (member, session) in self.shares.sessions.close_connection(connection) {
             let shard_ops = self.on_every_shard(&member, || Action::Closed(session));
-            self.run(INTERNAL, Step::all(shard_ops, |_, _| Step::Silent));
+            self.run_all_internal(shard_ops, |_, _| {});
         }
     }
 
@@ -67,7 +67,7 @@ impl Shard {
             ShardOp::Share(Box::new(Op { shard, member: member.clone(), action: Action::Forgotten(*partition) }))
         };
         if !partitions.is_empty() {
-            self.run(INTERNAL, Step::all(partitions.iter().map(op).collect(), |_, _| Step::Silent));
+            self.run_all_internal(partitions.iter().map(op).collect(), |_, _| {});
         }
     }
 
@@ -98,7 +98,7 @@ impl Shard {
     }
 
     fn run_for_dead_letters(&mut self, id: HostedId, shard_op: ShardOp) {
-        let step = Step::one(shard_op, move |shard: &mut Shard, outcome| {
+        self.run_internal(shard_op, move |shard, outcome| {
             let result = match outcome {
                 Outcome::Produced(_) => Ok(()),
                 Outcome::Controller(Reply::CreateTopics(topics)) => {
@@ -110,9 +110,7 @@ impl Shard {
                 }
             };
             shard.dead_letters_done(id, result);
-            Step::Silent
         });
-        self.run(INTERNAL, step);
     }
 
     fn dead_letters_done(&mut self, id: HostedId, result: Result<(), Refused>) {

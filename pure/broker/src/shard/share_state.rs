@@ -4,13 +4,9 @@ use crate::coordinators::share_state::{Action, call_op, reply_of, rpc};
 use crate::interface::operation::{ControllerOp, Outcome, PartitionOp, ReplyTo, ShardOp, UPLOAD_WAIT_MAX_MS};
 use crate::interface::share_state::{self, Op, Timer};
 use crate::shard::Shard;
-use crate::shard::internal_requests::INTERNAL;
-use crate::shard::requests::Step;
-use bytes::Bytes;
 use coordinator::group::share::{Next, StateRequest};
 use coordinator::share_state::{Command, Reply};
 use metadata::names::SHARE_GROUP_STATE;
-use metadata::{Delta, Image, TopicChange};
 use std::task::Poll::{self, Pending, Ready};
 use types::{ErrorCode, NodeId, PartitionIndex, ShardId, Text, TopicPartition};
 
@@ -19,14 +15,6 @@ impl Shard {
     /// After COORDINATOR_NOT_AVAILABLE the command may or may not have taken effect.
     pub(crate) fn call_share_state(&mut self, command: Command, then: impl FnOnce(&mut Shard, Reply) + Send + 'static) {
         self.run_internal(call_op(command), |shard, outcome| then(shard, reply_of(outcome)));
-    }
-
-    pub(super) fn run_internal(&mut self, op: ShardOp, then: impl FnOnce(&mut Shard, Outcome) + Send + 'static) {
-        let step = Step::one(op, |shard, outcome| {
-            then(shard, outcome);
-            Step::Silent
-        });
-        self.run(INTERNAL, step);
     }
 
     pub(crate) fn share_state_owner(&self, op: &Op) -> ShardId {
@@ -72,16 +60,9 @@ impl Shard {
                 for (partition, before) in self.share_state.pruning.take_flushed(&mut self.context, &mut self.replicas)
                 {
                     // After a failure the next interval tries again.
-                    self.run_internal(
-                        ShardOp::Partition {
-                            partition,
-                            op: PartitionOp::DeleteRecords {
-                                before,
-                                upload_until: self.context.now.at.plus_ms(UPLOAD_WAIT_MAX_MS),
-                            },
-                        },
-                        |_, _| {},
-                    );
+                    let upload_until = self.context.now.at.plus_ms(UPLOAD_WAIT_MAX_MS);
+                    let op = PartitionOp::DeleteRecords { before, upload_until };
+                    self.run_internal(ShardOp::Partition { partition, op }, |_, _| {});
                 }
             }
         }
@@ -124,51 +105,21 @@ impl Shard {
         }
     }
 
-    pub(crate) fn share_state_image_changed(&mut self, _last: &Image, delta: &Delta) {
-        if !delta.configs.is_empty() {
-            self.share_state.configure(&self.context);
+    /// Returns whether there was anything to do.
+    pub(crate) fn route_group_effects(&mut self) -> bool {
+        let effects = self.groups.host().take_effects();
+        let has_effects = !effects.is_empty();
+        for (partition, effect) in effects {
+            self.run_share_effect(partition, effect);
         }
-        if !delta.topics.is_empty() {
-            self.share_state.persister.retry_now();
-        }
-        if delta.topics.values().any(|change| matches!(change, TopicChange::Deleted(_))) {
-            self.share_state.remove_deleted_topics(&mut self.context, &mut self.replicas);
-        }
-    }
-
-    pub(crate) fn lead_share_state(&mut self, partition: TopicPartition, leads: bool) {
-        self.share_state.lead(&mut self.context, &mut self.replicas, partition, leads);
-    }
-
-    pub(crate) fn unhost_deleted_share_state(&mut self) {
-        self.share_state.host.unhost_deleted(&mut self.context);
-    }
-
-    pub(crate) fn share_state_was_read(&mut self, partition: TopicPartition, read: Result<Bytes, log::DiskError>) {
-        self.share_state.host.was_read(&mut self.context, &mut self.replicas, partition, read);
-    }
-
-    /// Returns whether the waiter was a share coordinator's.
-    pub(crate) fn share_state_fired(&mut self, waiter: u64, code: ErrorCode) -> bool {
-        self.share_state.host.fired(&mut self.context, &mut self.replicas, waiter, code)
-    }
-
-    /// Returns whether the waiter was a share coordinator's.
-    pub(crate) fn share_state_timed_out(&mut self, waiter: u64) -> bool {
-        self.share_state.host.give_up_committing(&mut self.context, &mut self.replicas, waiter)
+        has_effects
     }
 
     /// Runs the commands of a share group, and returns their replies to its coordinator.
-    pub(crate) fn run_share_effect(
-        &mut self,
-        partition: PartitionIndex,
-        StateRequest { ticket, commands }: StateRequest,
-    ) {
-        let step = Step::all(commands.into_iter().map(call_op).collect(), move |shard: &mut Shard, outcomes| {
+    fn run_share_effect(&mut self, partition: PartitionIndex, StateRequest { ticket, commands }: StateRequest) {
+        self.run_all_internal(commands.into_iter().map(call_op).collect(), move |shard, outcomes| {
             let completed = Next::Completed(ticket, outcomes.into_iter().map(reply_of).collect());
             shard.groups.host().go_on(&mut shard.context, &mut shard.replicas, partition, completed);
-            Step::Silent
         });
-        self.run(INTERNAL, step);
     }
 }

@@ -49,14 +49,14 @@ impl Shard {
     }
 
     pub(super) fn upload_and_forward(&mut self, slot: SlotId, frame: Bytes, uploads: FinalUploads) {
-        self.held_deletions.insert(slot, frame);
+        self.forwardings.held_deletions.insert(slot, frame);
         self.request_uploads(Arc::new(HeldRequest { slot, until: uploads.until }), uploads.partitions);
     }
 
     /// Ends the wait for a client that has given up. Later, the request could delete a topic that the client has created again.
     pub(super) fn release_deletions(&mut self, connection: ConnId) {
         let own = SlotId { connection, number: 0 }..=SlotId { connection, number: u64::MAX };
-        for (slot, frame) in Vec::from_iter(self.held_deletions.extract_if(own, |_, _| true)) {
+        for (slot, frame) in Vec::from_iter(self.forwardings.held_deletions.extract_if(own, |_, _| true)) {
             let text = "the client of a DeleteTopics request has disconnected during the last uploads, so the topics' newest \
                         records cannot be undeleted";
             self.context.log(Level::Warn, text.to_owned());
@@ -99,12 +99,10 @@ impl Shard {
     fn upload_here(&mut self, held: Arc<HeldRequest>, partitions: Vec<TopicPartition>) {
         let upload =
             |&partition| ShardOp::Partition { partition, op: PartitionOp::Upload { end: None, until: held.until } };
-        let step = Step::all(partitions.iter().map(upload).collect(), move |shard: &mut Shard, outcomes| {
+        self.run_all_internal(partitions.iter().map(upload).collect(), move |shard, outcomes| {
             let failed = partitions.into_iter().zip(outcomes).filter(|(_, it)| !matches!(it, Outcome::Listed(_)));
             shard.uploads_ended(held, failed.map(|(partition, _)| partition).collect());
-            Step::Silent
         });
-        self.run(INTERNAL, step);
     }
 
     fn upload_on(&mut self, leader: NodeId, held: Arc<HeldRequest>, mut partitions: Vec<TopicPartition>) {
@@ -142,7 +140,9 @@ impl Shard {
             );
             self.context.log(Level::Warn, text);
         }
-        if let Some((slot, frame)) = Arc::into_inner(held).and_then(|it| self.held_deletions.remove_entry(&it.slot)) {
+        if let Some((slot, frame)) =
+            Arc::into_inner(held).and_then(|it| self.forwardings.held_deletions.remove_entry(&it.slot))
+        {
             self.forward_deletion(slot, frame);
         }
     }

@@ -61,6 +61,18 @@ impl ShareState {
         self.host.perform(context, replicas, partition, Request { command, partition_exists }, to)
     }
 
+    pub(crate) fn image_changed(&mut self, context: &mut Context, replicas: &mut Replicas, delta: &metadata::Delta) {
+        if !delta.configs.is_empty() {
+            self.configure(context);
+        }
+        if !delta.topics.is_empty() {
+            self.persister.retry_now();
+        }
+        if delta.topics.values().any(|change| matches!(change, metadata::TopicChange::Deleted(_))) {
+            self.remove_deleted_topics(context, replicas);
+        }
+    }
+
     /// This shard has gained or lost the leadership of a partition of `__share_group_state`.
     pub(crate) fn lead(
         &mut self,
@@ -97,7 +109,7 @@ impl ShareState {
         !effects.is_empty()
     }
 
-    pub(crate) fn remove_deleted_topics(&mut self, context: &mut Context, replicas: &mut Replicas) {
+    fn remove_deleted_topics(&mut self, context: &mut Context, replicas: &mut Replicas) {
         let image = context.image.clone();
         self.host.decide_on_all(context, replicas, |machine| {
             machine.remove_deleted_topics(|topic| image.topic(topic).is_some());
@@ -113,7 +125,7 @@ impl ShareState {
     }
 
     /// The configs of the broker or of the topic may have changed.
-    pub(crate) fn configure(&mut self, context: &Context) {
+    fn configure(&mut self, context: &Context) {
         let mut current = None;
         for machine in self.host.machines_mut() {
             machine.configure(current.get_or_insert_with(|| config(context)).clone());

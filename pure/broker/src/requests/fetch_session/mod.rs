@@ -27,6 +27,7 @@
 
 mod implicit;
 mod session;
+mod wakeups;
 
 pub(crate) use session::{Listing, Offsets, Part, PartitionResponse, Reader, Session};
 
@@ -130,6 +131,7 @@ pub(crate) struct Sessions {
     uncounted: Vec<(TopicKey, u64)>,
     /// Partitions that have left a session, until `take_released`.
     released: Vec<(i32, PartKey)>,
+    woken: wakeups::Woken,
 }
 
 /// A Fetch request, resolved against its session.
@@ -176,6 +178,7 @@ impl Sessions {
             evictions: 0,
             uncounted: Vec::new(),
             released: Vec::new(),
+            woken: Default::default(),
         }
     }
 
