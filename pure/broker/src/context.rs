@@ -13,7 +13,7 @@ use crate::interface::operation::{CallId, Outcome, ReplyTo};
 use crate::interface::rpc::Address;
 use crate::interface::security::PeerListener;
 use crate::interface::shard_map::ShardMap;
-use crate::interface::{Level, LinkId, LogFields, Message, Outbox, Output, TICK_US, Ticket};
+use crate::interface::{Level, LinkId, LogFields, Message, Outbox, Output, TICK_MS, TICK_US, Ticket};
 use crate::interface::{share, share_state};
 use metadata::config::{GroupConfig, Settings};
 use metadata::{GroupProtocol, Image, Refused};
@@ -320,7 +320,7 @@ impl Context {
     /// When periodic work is due next: at the last tick within its interval, if there are several data shards.
     pub fn next_period(&self, interval_ms: u64) -> Instant {
         let at = self.now.at.plus_ms(interval_ms);
-        match self.node.data_shard_count() > 1 && interval_ms >= TICK_US / 1000 {
+        match self.node.data_shard_count() > 1 && interval_ms >= TICK_MS {
             true => Instant(at.0 - at.0 % TICK_US),
             false => at,
         }

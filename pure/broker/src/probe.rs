@@ -80,15 +80,6 @@ pub fn refuse_outdated_controller(address: &str, response: Bytes) -> Result<(), 
     }
 }
 
-/// An ApiVersions request for `FEATURES_VERSION`.
-pub(crate) fn features_request() -> ApiVersionsRequest {
-    ApiVersionsRequest {
-        client_software_name: Text::from_static("vltava"),
-        client_software_version: Text::from_static(env!("CARGO_PKG_VERSION")),
-        ..Default::default()
-    }
-}
-
 pub(crate) fn feature_max(response: &ApiVersionsResponse, name: &str) -> Option<i16> {
     response.supported_features.iter().find(|feature| feature.name == name).map(|feature| feature.max_version)
 }

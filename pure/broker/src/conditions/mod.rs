@@ -42,7 +42,5 @@ pub(crate) use reporter::Reporter;
 pub(crate) use sampler::Sampler;
 pub(crate) use supervisor::{Supervisor, has_completed_maintenance};
 
-/// The time between two samples of a busy shard.
-const TICK_MS: u64 = crate::interface::TICK_US / 1000;
 /// The time over which delays add up.
 const WINDOW_MS: u64 = 10_000;

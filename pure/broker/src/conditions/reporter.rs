@@ -2,8 +2,9 @@
 //!
 //! The window is kept here and not on the controller, so that a new controller can act on its first reports.
 
-use super::{TICK_MS, WINDOW_MS};
+use super::WINDOW_MS;
 use crate::context::Context;
+use crate::interface::TICK_MS;
 use crate::interface::condition::{Awaited, ConditionReport, Delay, Findings};
 use metadata::condition::Policy;
 use std::collections::BTreeMap;

@@ -1,7 +1,7 @@
 //! Samples what one shard is waiting for, and notices when its own thread was paused.
 
-use super::TICK_MS;
 use crate::context::{Context, Deadline};
+use crate::interface::TICK_MS;
 use crate::interface::condition::{Awaited, Findings, Stall};
 use crate::interface::metrics::HealthIssue;
 use metadata::condition::Condition;

@@ -47,7 +47,8 @@ use std::sync::Arc;
 use types::{NodeId, PartitionIndex, ShardId, Text};
 
 /// Shards set the timers of their periodic work to multiples of this, so that one thread can wake for all of them.
-pub const TICK_US: u64 = 250_000;
+pub const TICK_US: u64 = TICK_MS * 1000;
+pub(crate) const TICK_MS: u64 = 250;
 
 /// `T`, whatever the disk `D` is. It marks a payload that the shell only passes on, and that therefore keeps its `DynDisk`.
 pub type Opaque<D, T> = <D as Independent<T>>::Type;

@@ -4,8 +4,8 @@ use crate::interface::security::PeerListener;
 use bytes::{Bytes, BytesMut};
 use std::fmt;
 use types::Text;
-use types::codec::Reader;
-use wire::{ApiKey, Call, RequestHeader, ResponseHeader};
+use types::codec::{Reader, TaggedFields};
+use wire::{ApiKey, ApiVersionsRequest, Call, RequestHeader, ResponseHeader};
 
 /// The address of a node.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -22,6 +22,19 @@ pub(crate) fn is_loopback(host: &str) -> bool {
 impl fmt::Display for Address {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}:{}", self.host, self.port)
+    }
+}
+
+/// The first version of ApiVersions with tagged fields and the metadata offset.
+pub(crate) const API_VERSIONS_TAGGED: i16 = 3;
+
+/// An ApiVersions request that names its software, as it must from that version on.
+pub(crate) fn software_request(unknown_tagged_fields: TaggedFields) -> ApiVersionsRequest {
+    ApiVersionsRequest {
+        client_software_name: Text::from_static("vltava"),
+        client_software_version: Text::from_static(env!("CARGO_PKG_VERSION")),
+        unknown_tagged_fields,
+        ..Default::default()
     }
 }
 

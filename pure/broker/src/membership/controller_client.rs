@@ -5,7 +5,7 @@ use crate::context::Context;
 use crate::interface::backup::{PartitionUploads, UploadReport};
 use crate::interface::balancer::LoadReport;
 use crate::interface::operation::{ControllerOp, Outcome, ReplyTo};
-use crate::interface::rpc::{METADATA_OFFSET_TAG, Rpc, RpcChannel, RpcError};
+use crate::interface::rpc::{METADATA_OFFSET_TAG, Rpc, RpcChannel, RpcError, software_request};
 use crate::membership::Membership;
 use crate::membership::broker_lifecycle::previous_epoch;
 use crate::membership::condition_requests::{maintenance_request, reported_condition, reserved};
@@ -193,7 +193,7 @@ impl Membership {
         let Some(address) = &self.controller_address() else {
             return context.done.push((to, refusal(ErrorCode::NOT_CONTROLLER)));
         };
-        let (version, request) = (probe::FEATURES_VERSION, &probe::features_request());
+        let (version, request) = (probe::FEATURES_VERSION, &software_request(Default::default()));
         let rpc = Rpc { to: address, channel: RpcChannel::Controller, version, request, timeout_ms: TIMEOUT_MS };
         self.send_rpc(context, &rpc, move |membership, context, response| {
             let response = match response {

@@ -11,10 +11,9 @@ use crate::context::Context;
 use crate::interface::Message;
 use crate::interface::condition::Staleness;
 use crate::interface::metrics::HealthIssue;
-use crate::interface::rpc::{Rpc, RpcChannel, RpcError};
+use crate::interface::rpc::{API_VERSIONS_TAGGED, Rpc, RpcChannel, RpcError, software_request};
 use crate::membership::Membership;
 use types::{Instant, Offset, ShardId};
-use wire::ApiVersionsRequest;
 
 /// How long a broker may lack metadata that another node has applied.
 const BEHIND_MS_MAX: u64 = 2_500;
@@ -24,8 +23,6 @@ const PROBE_TIMEOUT_MS: u64 = 1_500;
 /// After this gap between two checks, the whole process may have been paused, so missing pings mean nothing.
 const PAUSED_MS: u64 = 1_500;
 const PROBES_MAX: usize = 4;
-/// The first version of ApiVersions with the metadata offset.
-const VERSION: i16 = 3;
 
 #[derive(Default)]
 pub(crate) struct StalenessCheck {
@@ -116,14 +113,15 @@ impl Membership {
             return;
         }
         self.staleness.round = Some(Round { missing: peers.len(), newest: Offset::NONE, all_timed_out: true });
-        let request = &ApiVersionsRequest {
-            client_software_name: "vltava".into(),
-            client_software_version: env!("CARGO_PKG_VERSION").into(),
-            ..Default::default()
-        };
+        let request = &software_request(Default::default());
         for to in &peers {
-            let rpc =
-                Rpc { to, channel: RpcChannel::Staleness, version: VERSION, request, timeout_ms: PROBE_TIMEOUT_MS };
+            let rpc = Rpc {
+                to,
+                channel: RpcChannel::Staleness,
+                version: API_VERSIONS_TAGGED,
+                request,
+                timeout_ms: PROBE_TIMEOUT_MS,
+            };
             self.send_rpc(context, &rpc, |membership, context, result| {
                 let offset = result.map(|response| Offset(response.finalized_features_epoch));
                 membership.staleness.end_probe(context.now.at, &offset);

@@ -3,14 +3,10 @@
 use crate::clock_check::{PEERS_MAX, Response, TIMEOUT_MS};
 use crate::interface::Message;
 use crate::interface::clock::{Clock, ClusterTime, Reading, STEP_MS, TOLERANCE_MS};
-use crate::interface::rpc::{Rpc, RpcChannel};
+use crate::interface::rpc::{API_VERSIONS_TAGGED, Rpc, RpcChannel, software_request};
 use crate::shard::Shard;
 use types::codec::TaggedFields;
 use types::{Now, ShardId};
-use wire::ApiVersionsRequest;
-
-/// The first version of ApiVersions with tagged fields.
-const VERSION: i16 = 3;
 
 impl Shard {
     /// A step of the system clock has no effect until other nodes confirm it.
@@ -47,14 +43,15 @@ impl Shard {
         let has_fenced_peers = peers.values().any(Option::is_none);
         let peers = Vec::from_iter(peers.into_iter().filter_map(|(node, to)| Some((node, to?))).take(PEERS_MAX));
         self.clock_check.begin(&self.context, peers.len(), has_fenced_peers);
-        let request = &ApiVersionsRequest {
-            client_software_name: "vltava".into(),
-            client_software_version: env!("CARGO_PKG_VERSION").into(),
-            unknown_tagged_fields: self.context.clock_reading().to_fields(self.context.now.at),
-            ..Default::default()
-        };
+        let request = &software_request(self.context.clock_reading().to_fields(self.context.now.at));
         for (node, to) in peers {
-            let rpc = Rpc { to: &to, channel: RpcChannel::Clock, version: VERSION, request, timeout_ms: TIMEOUT_MS };
+            let rpc = Rpc {
+                to: &to,
+                channel: RpcChannel::Clock,
+                version: API_VERSIONS_TAGGED,
+                request,
+                timeout_ms: TIMEOUT_MS,
+            };
             self.send_rpc(&rpc, move |shard, result| {
                 let response = result.map_or(Response::Failed, |response| {
                     Reading::from_fields(&response.unknown_tagged_fields, shard.context.now.at)

@@ -2,20 +2,18 @@
 
 use crate::interface::diagnostics::Diagnostics;
 use crate::interface::operation::{Outcome, ReplyTo};
-use crate::interface::rpc::{Address, Rpc, RpcChannel, RpcError};
+use crate::interface::rpc::{API_VERSIONS_TAGGED, Address, Rpc, RpcChannel, RpcError, software_request};
 use crate::interface::{Output, Ticket};
 use crate::shard::{Shard, shareable_settings};
 use std::collections::{BTreeMap, BTreeSet};
 use std::task::Poll::{self, Pending, Ready};
 use types::{ErrorCode, NodeId};
-use wire::{ApiKey, ApiVersionsRequest, DescribeDiagnosticsRequest, DescribeDiagnosticsResponse, own_apis};
+use wire::{ApiKey, DescribeDiagnosticsRequest, DescribeDiagnosticsResponse, own_apis};
 
 /// Each may hold the text of all metrics.
 const PENDING_MAX: usize = 2;
 const PROBE_TIMEOUT_MS: u64 = 3_000;
 const TIMEOUT_MS: u64 = 15_000;
-/// The first version of ApiVersions with tagged fields.
-const API_VERSIONS: i16 = 3;
 
 /// The requests that wait for the shell or for another node.
 pub(super) type Waiting = BTreeMap<Ticket, ReplyTo>;
@@ -62,14 +60,9 @@ impl Shard {
 
     /// An older node would close the connection at the request itself, and log it as an error.
     fn probe_for_diagnostics(&mut self, ticket: Ticket, address: Address) {
-        let request = &ApiVersionsRequest {
-            client_software_name: "vltava".into(),
-            client_software_version: env!("CARGO_PKG_VERSION").into(),
-            unknown_tagged_fields: own_apis::request(),
-            ..Default::default()
-        };
+        let request = &software_request(own_apis::request());
         let (to, channel) = (&address.clone(), RpcChannel::Diagnostics);
-        let rpc = Rpc { to, channel, version: API_VERSIONS, request, timeout_ms: PROBE_TIMEOUT_MS };
+        let rpc = Rpc { to, channel, version: API_VERSIONS_TAGGED, request, timeout_ms: PROBE_TIMEOUT_MS };
         self.send_rpc(&rpc, move |shard, result| match result {
             Ok(it) if own_apis::read(&it.unknown_tagged_fields).any(|(key, _)| key == ApiKey::DescribeDiagnostics) => {
                 shard.relay_diagnostics(ticket, &address);

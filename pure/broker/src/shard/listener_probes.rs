@@ -1,6 +1,6 @@
 //! Sends the probes of other brokers' listeners, on shard 0.
 
-use crate::interface::rpc::{ECHO_TAG, Rpc, RpcChannel};
+use crate::interface::rpc::{API_VERSIONS_TAGGED, ECHO_TAG, Rpc, RpcChannel, software_request};
 use crate::interface::security::PeerListener;
 use crate::shard::Shard;
 use bytes::Bytes;
@@ -8,8 +8,6 @@ use wire::ApiVersionsRequest;
 
 /// More than a jumbo frame, so that a path that drops only full packets fails.
 const PADDING: &[u8] = &[0; 10_000];
-/// The first version of ApiVersions with tagged fields.
-const VERSION: i16 = 3;
 /// It includes connecting and authenticating.
 const TIMEOUT_MS_MIN: u64 = 3_000;
 
@@ -29,7 +27,7 @@ impl Shard {
                 self.peers.connect(&mut self.context, to, timeout_ms, then);
             } else {
                 let (channel, request) = (RpcChannel::Listeners, &padded_request());
-                let rpc = Rpc { to, channel, version: VERSION, request, timeout_ms };
+                let rpc = Rpc { to, channel, version: API_VERSIONS_TAGGED, request, timeout_ms };
                 self.send_rpc(&rpc, move |shard, result| finish(shard, result.is_ok()));
             }
         }
@@ -37,11 +35,7 @@ impl Shard {
 }
 
 fn padded_request() -> ApiVersionsRequest {
-    let mut request = ApiVersionsRequest {
-        client_software_name: "vltava".into(),
-        client_software_version: env!("CARGO_PKG_VERSION").into(),
-        ..Default::default()
-    };
+    let mut request = software_request(Default::default());
     request.unknown_tagged_fields.push(ECHO_TAG, Bytes::from_static(PADDING));
     request
 }

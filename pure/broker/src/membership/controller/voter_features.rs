@@ -5,7 +5,7 @@
 
 use crate::context::Context;
 use crate::interface::operation::{Outcome, ReplyTo};
-use crate::interface::rpc::{Address, Rpc, RpcChannel};
+use crate::interface::rpc::{Address, Rpc, RpcChannel, software_request};
 use crate::membership::Membership;
 use crate::membership::controller::ControllerHost;
 use crate::probe;
@@ -54,7 +54,7 @@ impl Membership {
             self.drive_quorum(context);
             return outcome;
         };
-        let request = probe::features_request();
+        let request = software_request(Default::default());
         let address = Address { host: endpoint.host, port: endpoint.port, side: context.node.security.voters };
         let rpc = Rpc {
             to: &address,

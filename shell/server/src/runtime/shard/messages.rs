@@ -133,6 +133,12 @@ impl ShardDriver {
         self.shared(self.me).plan_wake(core, self.resources.clock)
     }
 
+    /// As `own_wake`, for a caller that discards the timer. An earlier result may have been the only notice of a passed tick.
+    pub(super) fn own_wake_anew(&self, core: &Core) -> Option<Instant> {
+        self.shared(self.me).tick_us.store(u64::MAX, SeqCst);
+        self.own_wake(core)
+    }
+
     pub(super) fn tick(&self, shards: Vec<ShardId>) {
         self.pending_shards.receivers.borrow_mut().extend(shards);
     }

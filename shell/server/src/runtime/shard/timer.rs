@@ -54,9 +54,7 @@ impl ShardDriver {
         let retry = (!self.waiting.borrow().is_empty()).then(|| now + RETRY);
         // A borrower that sets an earlier timer must see the new time.
         let mut core = self.core();
-        // The ticker may have passed a tick meanwhile.
-        let overdue = core.is_due(self.resources.clock.at(Instant::now())).then_some(now);
-        let next = [self.own_wake(&core), overdue, retry, self.next_measurement.get(), Some(self.next_sweep.get())]
+        let next = [self.own_wake_anew(&core), retry, self.next_measurement.get(), Some(self.next_sweep.get())]
             .into_iter()
             .flatten()
             .min();
