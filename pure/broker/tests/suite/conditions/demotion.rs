@@ -230,3 +230,27 @@ fn set_broker_config(brokers: &mut Brokers, node: i32, name: &str, value: &str) 
     let response = brokers.exchange(node, 1, &message!(IncrementalAlterConfigsRequest { resources }));
     response.responses[0].error_code
 }
+
+/// Broker 3 is one record behind when its leader pauses, and another request reaches the leader before its next fetch.
+#[test]
+fn a_paused_leader_keeps_healthy_followers_in_the_isr_and_still_removes_dead_ones() {
+    let settings = [("replica.lag.time.max.ms", "2000"), ("vltava.demotion.enable", "false")];
+    let mut brokers = start_with(&settings, &[&[2, 3, 1]]);
+    let mut builder = record::Builder::new(Default::default());
+    builder.append(brokers.now.wall, None, Some(b"v"), &[]);
+    let partition_data =
+        vec![message!(produce_request::PartitionProduceData { records: Some(wire::Records::Bytes(builder.finish())) })];
+    let topic_data = vec![message!(produce_request::TopicProduceData { name: "t".into(), partition_data })];
+    let request = message!(ProduceRequest { acks: 1, timeout_ms: 5000, topic_data });
+    brokers.hold(3, 100);
+    assert_eq!(brokers.exchange(2, 9, &request).responses[0].partition_responses[0].error_code, ErrorCode::NONE);
+    brokers.hold(2, 4000);
+    assert_eq!(brokers.exchange(2, 9, &request).responses[0].partition_responses[0].error_code, ErrorCode::NONE);
+    brokers.sleep_ms(3000);
+    assert_eq!((brokers.isr_shrinks(2), layout(&mut brokers, 2).as_str()), (0, "2:123"));
+
+    brokers.hold(3, 8000);
+    brokers.exchange(2, 9, &request);
+    brokers.sleep_ms(3000);
+    assert_eq!(layout(&mut brokers, 2), "2:12");
+}
