@@ -22,6 +22,7 @@ pub mod feature_support;
 pub mod footprint;
 mod generated;
 mod group_protocol;
+pub mod health;
 mod image;
 mod metadata_version;
 pub mod mirror;

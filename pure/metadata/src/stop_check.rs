@@ -26,7 +26,7 @@ pub enum Risk {
 /// A reason against stopping a node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Objection {
-    /// A stable identifier, which `docs/restarts.md` lists.
+    /// A stable identifier, which [`crate::health`] defines.
     pub kind: &'static str,
     pub text: String,
     /// Waiting can help.

@@ -223,7 +223,7 @@ pub struct ClusterMetrics {
 /// A failed health check.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct HealthIssue {
-    /// A stable, machine-readable identifier.
+    /// A stable, machine-readable identifier, which `metadata::health` defines.
     pub kind: &'static str,
     pub text: String,
     /// True if the broker is not ready; false for a warning.

@@ -9,6 +9,7 @@ use crate::interface::rpc::{Rpc, RpcChannel};
 use crate::requests::calls::Until;
 use crate::shard::Shard;
 use crate::shard::requests::{Call, Step};
+use metadata::health::{self, Trait};
 use metadata::stop_check::{Objection, risks};
 use quorum::{Description, ReplicaView};
 use std::collections::BTreeSet;
@@ -17,9 +18,6 @@ use wire::ApiVersionsRequest;
 
 /// Every running node fetches the metadata log within this time.
 const OBSERVATION_MS: u64 = 1_500;
-/// The health issues of work that a stop would interrupt, or that may leave this node with the only copy of some records.
-const UNFINISHED: [&str; 6] =
-    ["starting", "stopping", "damaged_replicas", "remote_catch_up", "remote_upload_failing", "remote_upload_lag"];
 
 impl Shard {
     /// Repairs, uploads and moves between log directories are checked only for this node.
@@ -75,7 +73,7 @@ impl Shard {
 
     pub(super) fn unfinished_work(&mut self) -> Vec<HealthIssue> {
         let mut issues = self.health_issues();
-        issues.retain(|issue| UNFINISHED.contains(&issue.kind));
+        issues.retain(|issue| health::has(issue.kind, Trait::DelaysStop));
         issues.extend(self.membership.awaits_vote(&self.context).then(awaits_vote));
         // Until it is demoted, such a broker counts as an in-sync replica and a working voter.
         let unreached =

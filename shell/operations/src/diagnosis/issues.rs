@@ -3,17 +3,8 @@
 use super::nodes::Causes;
 use super::{Cluster, Evidence, Finding, Issue};
 use crate::text::some;
+use metadata::health::{self, Trait};
 use std::collections::{BTreeMap, BTreeSet};
-
-/// One broker's part of what other rules report for the whole cluster.
-const COVERED: &str = "degraded maintenance catching_up brokers_away leaderless under_min_isr under_replicated";
-const COVERED_BY_WORKLOAD: &str = "retention_paused mirror_failing mirror_link mirror_stopped";
-/// Symptoms of a node that is not a full member of the cluster.
-const MEMBERSHIP: &str = "no_controller outdated_metadata fenced starting stopping quorum_degraded";
-/// Warnings that leave a broker ready, but need an operator or mean that a partition is unavailable.
-const SEVERE: &str = "clock_skew damaged_replicas election_waiting foreign_cluster mirror_worker moves_blocked \
-    refused_client remote_catch_up remote_conflict remote_object_damaged remote_upload_failing ignored_voters unenforced_acls \
-    unopened_replicas";
 
 /// Adds to the causes what belongs to them, and returns the rest, once for all brokers that report it.
 pub(super) fn findings(
@@ -31,8 +22,8 @@ pub(super) fn findings(
                 ("quorum_degraded", _) if misses_voter => true,
                 ("failed_directory", _) => node.dirs.iter().any(|dir| !dir.error.is_ok()),
                 ("open_transactions", Some(workload)) => !workload.old_transactions.is_empty(),
-                (_, Some(_)) if issue.is(COVERED_BY_WORKLOAD) => true,
-                _ => issue.is(COVERED) || lacks_quorum && issue.is(MEMBERSHIP),
+                (_, Some(_)) if issue.has(Trait::SummarizedByWorkload) => true,
+                _ => issue.has(Trait::Summarized) || lacks_quorum && issue.has(Trait::Membership),
             };
             let is_awaited = |other| {
                 issue.is("slow_replication election_waiting")
@@ -40,10 +31,10 @@ pub(super) fn findings(
                     || issue.is("advertised_address") && issue.text.starts_with(&format!("broker {other} "))
             };
             let awaited = causes.keys().copied().find(|other| is_awaited(*other));
-            match awaited.or(issue.is(MEMBERSHIP).then_some(*id)).and_then(|owner| causes.get_mut(&owner)) {
+            match awaited.or(issue.has(Trait::Membership).then_some(*id)).and_then(|owner| causes.get_mut(&owner)) {
                 _ if is_covered => {}
                 Some(cause) => cause.effects.push(format!("broker {id} reports: {}", issue.text)),
-                None if issue.is(MEMBERSHIP) && issue.is_failure => {
+                None if issue.has(Trait::Membership) && issue.is_failure => {
                     causes.insert(*id, issue.finding(format!("broker {id}")));
                 }
                 None => reporters.entry(issue).or_default().push(format!("broker {id}")),
@@ -59,8 +50,18 @@ impl Issue {
         kinds.split(' ').any(|kind| kind == self.kind)
     }
 
+    /// Whether DescribeHealth may lack it, so that it has to be read from `/health`.
+    #[must_use]
+    pub fn is_http_only(&self) -> bool {
+        self.has(Trait::HttpOnly)
+    }
+
+    pub(super) fn has(&self, wanted: Trait) -> bool {
+        health::has(&self.kind, wanted)
+    }
+
     fn finding(&self, about: String) -> Finding {
-        let finding = Finding::new(self.is_failure || self.is(SEVERE), about, &self.text);
+        let finding = Finding::new(self.is_failure || self.has(Trait::Severe), about, &self.text);
         finding.state(format!("({})", self.kind.replace('_', " "))).fix(match self.kind.starts_with("remote_") {
             true => "see the warnings in docs/tiered-storage.md".to_owned(),
             false => format!("see `{}` in docs/health-checks.md", self.kind),

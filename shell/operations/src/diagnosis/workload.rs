@@ -5,14 +5,13 @@ use crate::mirror::Summary;
 use crate::text::{count_as, name, seconds, shell_words, some};
 use crate::usage::offenders;
 use metadata::config::RETENTION_PAUSED;
+use metadata::health::Trait;
 use vltava_client::{Config, ConfigSource, NodeId};
 
 /// A larger clock skew affects timestamps, transaction timeouts and retention.
 const SKEW_MS_MAX: u64 = 2000;
 /// The start of the obstacles that only mean that a migration or an upgrade is not finished.
 const PLAN_PAUSED: &str = "nothing moves ";
-/// The health issues of a broker that more traffic makes worse.
-const OVERLOAD: &str = "congested_disk slow_replication memory_pressure";
 /// A link's first copy may be further behind, as long as it is catching up.
 const BEHIND_MS_MAX: u64 = 5 * 60 * 1000;
 const LINK_PROBLEMS_SHOWN: usize = 5;
@@ -21,7 +20,8 @@ pub(super) fn findings(cluster: &Cluster, workload: &Workload) -> Vec<Finding> {
     let mut found = Vec::from_iter(cluster.nodes.iter().filter_map(|(id, node)| paused_retention(*id, &node.configs)));
     found.extend(cluster.quorum().and_then(|it| it.leader).into_iter().flat_map(|id| of_controller(id, workload)));
     if let Some(usage) = &workload.usage {
-        let is_overloaded = cluster.nodes.values().flat_map(|it| it.issues.iter().flatten()).any(|it| it.is(OVERLOAD));
+        let is_overloaded =
+            cluster.nodes.values().flat_map(|it| it.issues.iter().flatten()).any(|it| it.has(Trait::Overload));
         let dominant = offenders::dominant(usage).into_iter().filter(|_| is_overloaded);
         let clients = offenders::faulty(usage).into_iter().chain(dominant).chain(usage.racks.advice());
         found.extend(clients.map(|it| Finding::new(it.is_problem, it.about, it.what).fix(it.fix)));

@@ -10,6 +10,7 @@ use crate::conditions::{Conditions, DEGRADED};
 use crate::error::{OperationError, is_denial};
 use crate::health::is_silent;
 use crate::session::{AdminSession, all};
+use metadata::health::{self, Trait};
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -17,22 +18,12 @@ use vltava_client::{Error, NodeId, StopReason};
 
 /// For a request that a reachable broker responds to at once.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(3);
-/// The health issues for which a broker objects to its own stop, and `stuck`, which hides them.
-const UNFINISHED: [&str; 7] = [
-    "starting",
-    "stopping",
-    "damaged_replicas",
-    "remote_catch_up",
-    "remote_upload_failing",
-    "remote_upload_lag",
-    "stuck",
-];
 
 /// Why a node should not stop.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Reason {
     pub node: NodeId,
-    /// A stable identifier, which `docs/restarts.md` lists.
+    /// A stable identifier, which `metadata::health` defines.
     pub kind: String,
     pub message: String,
     /// Waiting can help. Otherwise the cluster has too few replicas or voters to stay available.
@@ -182,7 +173,9 @@ async fn relayed_reasons(session: &dyn AdminSession, node: NodeId) -> Result<Vec
 /// `None` unless the text is a health page.
 fn unfinished(node: NodeId, page: &str) -> Option<Vec<Reason>> {
     let is_page = ["healthy", "ready", "alive"].iter().any(|title| page.starts_with(title));
-    let issues = page.lines().filter_map(|line| line.split_once(": ")).filter(|(kind, _)| UNFINISHED.contains(kind));
+    // A stuck shard hides the other issues.
+    let objects = |kind: &str| kind == "stuck" || health::has(kind, Trait::DelaysStop);
+    let issues = page.lines().filter_map(|line| line.split_once(": ")).filter(|(kind, _)| objects(kind));
     is_page.then(|| issues.map(|(kind, text)| Reason::temporary(node, kind, text)).collect())
 }
 

@@ -9,6 +9,7 @@ use super::{Request, Shard};
 use crate::requests::authorizer::Requester;
 use ::metadata::acl::ResourceType::{Group, Topic, TransactionalId};
 use ::metadata::acl::{AccessRequest, Operation, PatternType, ResourceType};
+use ::metadata::health::{self, Names};
 use std::sync::Arc;
 use types::Text;
 
@@ -29,48 +30,14 @@ impl<'a> Disclosure<'a> {
         Disclosure { restricted, ..caller }
     }
 
-    /// The message of a health issue or of a reason not to stop. One of an unlisted kind could name anything.
+    /// The message of a health issue or of a reason not to stop. One of an unknown kind could name anything.
     pub fn message(&self, kind: &str, text: &str) -> Text {
-        let named: &[ResourceType] = match kind {
-            "catching_up" | "healing_advised" | "leaderless" | "low_space" | "moves_blocked" | "moving"
-            | "offline_replicas" | "refused" | "shared_racks" | "too_few_replicas" | "under_min_isr"
-            | "under_replicated" => {
-                return self.partitions_in(text);
-            }
-            "advertised_address"
-            | "brokers_away"
-            | "clock_skew"
-            | "congested_disk"
-            | "degraded"
-            | "duplicate_node_id"
-            | "fenced"
-            | "foreign_cluster"
-            | "maintenance"
-            | "unopened_replicas"
-            | "no_controller"
-            | "outdated_metadata"
-            | "quorum_degraded"
-            | "refused_client"
-            | "refused_writes"
-            | "renewed"
-            | "retention_paused"
-            | "share_memory"
-            | "slow_replication"
-            | "starting"
-            | "stopping"
-            | "deleted_internal_topics"
-            | "ignored_voters"
-            | "stranger"
-            | "too_few_voters"
-            | "unlisted_node" => &[],
-            "damaged_replicas"
-            | "election_waiting"
-            | "failed_directory"
-            | "internal_topics_blocked"
-            | "stray_replicas" => &[Topic],
-            _ if kind.starts_with("remote_") => &[Topic],
-            "dead_letters" | "expired_offsets" | "share_state" => &[Topic, Group],
-            _ => &[Topic, Group, TransactionalId],
+        let named: &[ResourceType] = match health::find(kind).map_or(Names::Anything, |code| code.names) {
+            Names::Partitions => return self.partitions_in(text),
+            Names::Nothing => &[],
+            Names::Topics => &[Topic],
+            Names::TopicsAndGroups => &[Topic, Group],
+            Names::Anything => &[Topic, Group, TransactionalId],
         };
         self.withheld(named).map_or_else(|| text.to_owned(), |why| format!("{} {why}", kind.replace('_', " "))).into()
     }

@@ -17,9 +17,6 @@ const SETTING: &str = "vltava.http.listen";
 /// The default HTTP port is the first listener's port plus this.
 const PORT_STEP: u16 = 10_000;
 const RESPONSE_BYTES_MAX: usize = 1 << 20;
-/// The health issues that the server finds outside its shards.
-const HTTP_ONLY: &str =
-    "mirror_worker slow_disk memory_pressure certificate advertised_address stuck manifest_pending manifest_skipped";
 
 /// Fills in `node`. The error says what was left unchecked.
 pub async fn read(session: &Session, broker: &Broker, node: &mut Node, time_limit: Duration) -> Result<(), String> {
@@ -117,7 +114,7 @@ fn added_by(status: StatusCode, page: &str, known: Option<&[Issue]>) -> Vec<Issu
     let (lines, is_failure) = (page.lines().filter_map(|line| line.split_once(": ")), !status.is_success());
     let issues = lines.map(|(kind, text)| Issue { kind: kind.to_owned(), text: text.to_owned(), is_failure });
     let has = |old: &Issue, new: &Issue| old.text == new.text || old.text.contains(&format!("\n{}: ", new.kind));
-    issues.filter(|new| known.is_none_or(|all| new.is(HTTP_ONLY) && !all.iter().any(|old| has(old, new)))).collect()
+    issues.filter(|new| known.is_none_or(|all| new.is_http_only() && !all.iter().any(|old| has(old, new)))).collect()
 }
 
 #[cfg(test)]
