@@ -67,9 +67,7 @@ impl Membership {
             let remedy = match in_zookeeper {
                 true => "check that ZooKeeper is reachable at zookeeper.connect".to_owned(),
                 false => {
-                    format!(
-                        "a majority of the quorum's voters, or all if the log names an older copy, must be running and able to reach each other{hint}"
-                    )
+                    format!("a majority of the quorum's voters must be running and able to reach each other{hint}")
                 }
             };
             let cause = unreached.unwrap_or_default();
