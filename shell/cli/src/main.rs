@@ -5,6 +5,8 @@ mod effects;
 mod kafka;
 mod migration;
 mod offsets_csv;
+#[cfg(test)]
+mod reference;
 mod usage;
 
 use clap::{CommandFactory, Parser, Subcommand};

@@ -38,7 +38,9 @@ pub fn properties(page: &str, fragment: &str) -> Outcome<String> {
 
 fn parse(text: &str) -> Vec<Section> {
     let (mut sections, mut section, mut language) = (Vec::new(), Section::default(), None);
-    for line in text.replace("\\\n", "").lines().map(str::trim).filter(|line| !line.is_empty()) {
+    // A backslash at the end of a block continues nothing.
+    let text = text.replace("\\\n```", "\\ \n```").replace("\\\n", "");
+    for line in text.lines().map(str::trim).filter(|line| !line.is_empty()) {
         match (line.strip_prefix("```"), language) {
             (Some(_), Some(_)) => language = None,
             (Some(opened), None) => language = Some(opened),
