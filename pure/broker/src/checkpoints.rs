@@ -3,6 +3,9 @@
 //! A round gathers the rows of all shards and starts one job per directory. Rounds are numbered, so that an operation can wait for
 //! one that began after it. A round costs as much as there are replicas, so those that clients can cause are paced.
 //!
+//! The pace is one round every 50 ms for each 1,000 replicas, and at least one every 5 s. After a quiet time, the first
+//! does not wait. DeleteRecords responds only once its round is durable.
+//!
 //! Each file is fsynced, and one that has not changed is skipped. A clean shutdown fsyncs every log, then writes the
 //! final checkpoints, and only then the marker that vouches for both.
 

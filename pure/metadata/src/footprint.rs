@@ -2,6 +2,9 @@
 //!
 //! A node declares its memory budget when it registers, as the maximum of a feature that is never finalized. So every controller
 //! knows it, and those of Kafka and of earlier releases store it without acting on it.
+//!
+//! A node needs about 2 KiB for each topic and 0.5 KiB for each partition of the cluster, and 3.5 KiB for each of its
+//! replicas. New partitions are refused beyond 40 % of any node's budget.
 
 use crate::api_error::refuse;
 use crate::{Broker, Image, Partition, Refused};

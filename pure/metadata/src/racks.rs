@@ -1,6 +1,16 @@
 //! What keeps traffic within a rack: follower fetching, a topic's leader rack, and the racks of client networks.
 //!
 //! A leader rack is a rule of elections. It does not depend on the order of the replicas, so no reassignment can undo it.
+//!
+//! Healing and balancing move a replica into a leader rack that has none, and keep one there if a broker can take it.
+//! Such a topic's leaders do not count when leaders are evened out.
+//!
+//! Follower fetching is the default in a cluster whose first broker registered with a rack. Kafka does not know that
+//! default, so after a rollback it needs `replica.selector.class`.
+//!
+//! A client's rack comes from the first match among up to 256 `vltava.rack.networks`. Behind a proxy or NAT, that is
+//! the proxy's address. Only a consumer's fetch can name a rack otherwise. Only the broker that serves a request counts
+//! its record batches, without protocol overhead, the metadata log, repairs or the bucket.
 
 use crate::acl::Cidr;
 use crate::config::{Overrides, Resource, Settings};

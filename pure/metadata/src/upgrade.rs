@@ -8,6 +8,26 @@
 //!
 //! To gate a new feature, raise `LATEST` once per release, declare a `Capability` and call `image.require(CAPABILITY)?` before
 //! the first write. Metadata needs only an arm in `required_by`, which every decision of the controller passes through.
+//!
+//! # Beside Kafka nodes
+//!
+//! A cluster with Kafka and Vltava nodes is at level 3 or higher, and keeps the feature levels that Kafka left.
+//!
+//! - A feature level must be supported by every broker and voter, because a node stops at one that it does not support.
+//! - A Vltava controller does not raise `kraft.version` while a voter runs Kafka, whose upgrade of a static quorum
+//!   differs.
+//! - Configs that Kafka does not know cannot be set, because it drops them from snapshots or rejects later changes to
+//!   the resource.
+//! - A cluster-wide thread count can at most be halved or doubled, and only a Kafka broker can add to
+//!   `metric.reporters`. A Kafka broker that fails to apply one cluster default ignores all later ones.
+//! - Below `share.version` 2, a record whose dead letter is not committed when its leader changes is delivered again,
+//!   because a Kafka leader would never complete it.
+//! - Brokers advertise UpdateFeatures, AlterPartitionReassignments and AddRaftVoter only in the versions of the oldest
+//!   Kafka node, because they forward those requests unchanged.
+//!
+//! With or without Kafka nodes, the metadata log holds only what `metadata.version` allows: SCRAM users from 3.5-IV2,
+//! delegation tokens from 3.6-IV2, controller registrations from 3.7-IV0, log directories from 3.7-IV2, eligible leader
+//! replicas from 4.0-IV1, cordoned directories from 4.3-IV0, and UnregisterController from 4.4-IV2.
 
 use crate::api_error::refuse;
 use crate::config::{LISTENER_PREFIX, METADATA_HOME, Resource, ResourceKind, Settings};

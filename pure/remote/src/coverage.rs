@@ -1,6 +1,10 @@
 //! Checks that the bucket has a log's records, before the log restarts behind the remote ones.
 //!
 //! Leader epochs do not show that: after a rollback of the disks an epoch is used twice, and an object may have been damaged.
+//!
+//! A replica that is too far behind first reads back the objects of its own records. If one is damaged, or the bucket
+//! cannot confirm its last batch, it quarantines its segments. An elected replica with more than 1 GiB quarantines them
+//! without reading. Those files can be deleted once `vltava bucket verify --read` passes.
 
 use crate::audit::{Depth, Objects, Sizes, or_damage};
 use crate::backoff::Backoff;

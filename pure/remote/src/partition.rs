@@ -1,4 +1,25 @@
 //! One replica's part in remote storage, by its role.
+//!
+//! # Conflicts
+//!
+//! A leader whose log contradicts the bucket adopts nothing and uploads nothing. It records that in an empty
+//! `.conflict` object, so that the conflict outlasts restarts, elections, retention and compaction. The conflict ends
+//! when a replica with the last uploaded batch leads, or one whose records are all in the bucket, which then adopts the
+//! bucket's.
+//!
+//! An elected replica recognizes a new conflict only if its last batch differs from an uploaded batch of the same
+//! leader epoch. Without that evidence, it either does not lead, or adopts the bucket's records and quarantines its
+//! own.
+//!
+//! A read-only cluster cannot record a conflict, so a later leader has to find it again. For that, replicas of an
+//! uploaded compacted topic keep the batch headers on both sides of each leader change. That leader can still miss it:
+//!
+//! - If retention or compaction has removed all evidence, it replaces the bucket's copy, which stays for the grace
+//!   period.
+//! - If the bucket's records were all deleted, and its last batch has another leader epoch than the local one, it takes
+//!   the bucket's log start offset and deletes the local records below it.
+//!
+//! After a lost bucket was replaced, a partition that has uploaded again ignores old objects that are copied back.
 
 use crate::cache::Document;
 use crate::context::{Context, ProblemKind};

@@ -1,4 +1,6 @@
 //! Finds and downloads remote records. A lookup never blocks: it starts the missing request, and is retried afterwards.
+//!
+//! Records are downloaded in chunks of 4 MiB, up to 32 ahead of a consumer, and stream to the disk.
 
 use crate::backoff::Backoff;
 use crate::cache::{Document, charge};

@@ -1,4 +1,7 @@
 //! Total retention of the records that are only remote. It raises the log start offset, and the writer deletes what lies below.
+//!
+//! During an outage of the bucket, `retention.bytes` still limits the local log. So does `retention.ms`, unless the
+//! leader was elected during the outage. New replicas of tiered partitions wait for the bucket.
 
 use crate::Manifest;
 use crate::context::Context;

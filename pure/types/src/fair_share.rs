@@ -7,6 +7,23 @@
 //!   application adds from now on. One that leaks soon uses up its part, and the others keep theirs.
 //!
 //! Existing state is always charged, even beyond the pool's limit.
+//!
+//! A pool is scarce from 85 %. Its reserve is a sixteenth of the pool, of which a principal may take half, and each of
+//! its applications a sixteenth. Names that differ only in hexadecimal words or words with digits, such as `job-17` and
+//! `job-3f2a9c`, are one application. Names of random letters can use up their principal's whole part, so only separate
+//! principals are certain to be isolated. The reserve is renewed when the pool is no longer scarce, when what was taken
+//! has had time to expire, and at a restart.
+//!
+//! | New state | Counts against | Refused with |
+//! |---|---|---|
+//! | A producer id, in a topic beyond its allowance | The principal and its client id | `NOT_ENOUGH_REPLICAS` |
+//! | A group or transactional id | The principal and that name | `COORDINATOR_NOT_AVAILABLE` |
+//! | A member beyond its group's peak | The group, which may always take 1/64 of the pool | The same |
+//! | A further or larger offset that does not fit into the pool | As for a group | The same |
+//! | A share partition | The share group's allowance | `UNKNOWN_SERVER_ERROR` |
+//! | A schema version, or a subject's first config | The allowance of the application's subjects | HTTP status 503 |
+//!
+//! Clients retry all of these errors.
 
 use crate::memory::{Budget, Pool, SETTING};
 use crate::{FixedHasher, Instant};

@@ -1,4 +1,8 @@
 //! Fixed limits of the core's queues, maps and buffers. Adjustable limits are settings instead.
+//!
+//! Some memory is in no pool of the budget. Decompressing a batch takes one Snappy block or zstd window on each thread.
+//! A zstd window is 2 MiB at the default level, 8 MiB at level 19, and above that as large as the decompressed batch,
+//! up to 128 MiB. Each compaction also holds one compressed batch and its keys.
 
 /// Longest topic name (Kafka's own bound).
 pub const TOPIC_NAME_BYTES_MAX: usize = 249;

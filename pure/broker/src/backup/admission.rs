@@ -1,4 +1,8 @@
 //! Refuses a node that has no bucket, or another one than its cluster. As a leader it would ignore the uploaded records.
+//!
+//! A node's bucket is another one if it lacks the backups that the active controller writes. If a node was missed in a
+//! move to another bucket, the operator stops the cluster again, copies the old bucket's new objects, and corrects the
+//! URL.
 
 use super::BACKUP_ENABLE;
 use crate::context::Context;

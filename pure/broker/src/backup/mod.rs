@@ -1,4 +1,10 @@
 //! Schedules the active controller's work in the bucket: backups of the metadata, and the deletion of deleted topics' objects.
+//!
+//! The bucket keeps the last three backups, and up to 25 more across the grace period. While retention is paused, it
+//! keeps one per hour. A backup takes five requests. A new controller writes its first one twice, 1 ms apart.
+//!
+//! A new cluster that finds a backup under its own id writes nothing, and reports `remote_backup_failing`. Empty nodes
+//! with several static voters then wait for a restore.
 
 mod admission;
 mod clocks;

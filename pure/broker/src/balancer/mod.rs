@@ -2,6 +2,14 @@
 //! job, and starts the moves a few at a time.
 //!
 //! Nothing here outlives a controller epoch. A new controller times every absence from its own start, and plans again.
+//!
+//! At most 50 moves run at a time, and 5 for each broker as their source, target or leader. Small moves, by default of
+//! up to 5 MiB, have their own limit: each broker takes part in as many as it can copy in one second, and in at most
+//! 100.
+//!
+//! Each move gets an equal part of `vltava.balancing.bytes.per.second`, plus twice the rate at which its partition is
+//! written, so that it catches up. The operator's replication throttles apply as well. A move is planned again if its
+//! target is lost or that disk is over 95 % full. The operator's own reassignments are left alone.
 
 mod progress;
 mod reporter;

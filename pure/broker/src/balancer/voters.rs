@@ -2,6 +2,10 @@
 //!
 //! The leaving voter is stored, and then its successor is added. The number of voters is then even, which tells any controller to
 //! remove the stored one.
+//!
+//! The successor is a node with the controller role, but not a broker with `controller.quorum.auto.join.enable=false`.
+//! If the number of voters is even to begin with, a lost one is only removed. A rack with a majority gives one vote to
+//! a rack that has none, five minutes after the last restart.
 
 use metadata::Image;
 use metadata::condition::Condition;

@@ -1,4 +1,16 @@
 //! Decides which time to believe, given the clocks of several nodes.
+//!
+//! A node compares its clock with up to eight others when it starts, when the clock is set, and every ten minutes.
+//! Clocks within 5 s agree.
+//!
+//! - If most clocks agree, the node uses their time.
+//! - If they no longer agree, or the other nodes are down, it continues the last agreed time with its monotonic clock.
+//!   A node that restarts gets that time from the others.
+//! - If all nodes start and no majority agrees, it writes timestamps by its own clock, and expires only what has
+//!   expired by most clocks. With two nodes, the earlier time counts.
+//! - If it starts and no other node responds, it expires nothing by time for up to five minutes, and then uses its own
+//!   clock.
+//! - A single node uses its own clock, and so does one whose peers all run Kafka.
 
 use crate::interface::clock::{Clock, Estimate, Reading, TOLERANCE_MS};
 

@@ -9,6 +9,8 @@
 //! | 1 and 2 wait for 3, and 3 for 1 | 3, with two others | None | 3 stands out |
 //! | 1 and 2 wait for each other | The one that is demoted already, or else the one that is waited for longer | None | It stands out |
 //! | Each waits for both others | Any | Those between the other two | Nobody stands out |
+//!
+//! To stand out, a suspect's delays must be three times the others'.
 
 use super::WINDOW_MS;
 use crate::interface::condition::Delay;

@@ -1,4 +1,6 @@
 //! Samples what one shard is waiting for, and notices when its own thread was paused.
+//!
+//! A broker that was paused repeatedly for three seconds out of ten counts as slow.
 
 use crate::context::{Context, Deadline};
 use crate::interface::TICK_MS;

@@ -6,6 +6,12 @@
 //! - The other nodes, which it probes while its heartbeats fail. If they know no more than it does, or refuse the connection, the
 //!   whole cluster lacks a controller and every broker goes on serving.
 //! - The pings of the control shard, which applies the metadata log.
+//!
+//! While its metadata is outdated, the broker closes connections that keep sending Metadata or FindCoordinator
+//! requests, so that they ask another broker. Writes, and reads at the end of a partition, get
+//! `NOT_LEADER_OR_FOLLOWER`, and its coordinators respond with `COORDINATOR_NOT_AVAILABLE`. It still serves a partition
+//! that an in-sync follower keeps fetching, or that needs no follower. A broker whose peers all hang behaves as if it
+//! were cut off.
 
 use crate::context::Context;
 use crate::interface::Message;

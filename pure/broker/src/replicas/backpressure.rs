@@ -2,6 +2,17 @@
 //!
 //! Produce requests and followers wait in one queue per directory. Nothing is rejected: when the wait or the queued bytes reach
 //! their limit, the appends proceed, and the kernel throttles the whole shard.
+//!
+//! A request proceeds after ten seconds or half its timeout, or once waiting requests take the shard's part of half of
+//! `queued.max.request.bytes`. A slow disk can still affect other work:
+//!
+//! - Responses on a connection keep their order, so a producer that also writes to a fast directory waits for the slow
+//!   one.
+//! - With `acks=all`, a follower's slow disk delays the partition until its broker is demoted or leaves the ISR.
+//! - An `acks=0` producer that disconnects can lose the records that it sent behind a delayed request.
+//! - Files with less than 64 KiB of dirty data are not counted.
+//! - A shard itself creates and renames files, and fsyncs when a follower truncates, so a hung disk can block it.
+//! - Metadata commits need an fsync. `metadata.log.dir` on its own disk keeps them fast.
 
 use crate::context::{Context, Deadline};
 use crate::interface::metrics::HealthIssue;

@@ -1,4 +1,8 @@
 //! Finds the future replicas of moves that an earlier run did not finish, and decides which of them can be used.
+//!
+//! If the original is missing, the copy replaces it only if it had caught up, if the operator gives up the only
+//! replica, or if elections do not compare logs and no other replica is in sync. A copy that cannot be used becomes a
+//! stray.
 
 use crate::context::Context;
 use crate::interface::Level;

@@ -1,5 +1,14 @@
 //! Reports logs to the controller (ReportLogs): those of leaderless partitions, those that have lost records but still count as
 //! complete, those that serve with unreadable offsets, and those whose scrub a reassignment awaits.
+//!
+//! Below `vltava.version` 4, and for a partition with a replica on Kafka, elections do not compare logs. A replica that
+//! lost its directory can then lead, typically after a restart of the whole cluster:
+//!
+//! | The leader lost | Its intact followers |
+//! |---|---|
+//! | The end of the log, or all of it | Go offline instead of truncating what they know to be committed |
+//! | A segment in the middle, with its indexes | Keep their records, but a new replica gets the leader's gap |
+//! | Its first segments | Adopt its log start offset, and delete those records too |
 
 use crate::context::{Context, Deadline};
 use crate::interface::metrics::HealthIssue;

@@ -3,6 +3,10 @@
 //! The metadata must show a partition that is assigned elsewhere, fully in sync, and has never had an unclean election. Because
 //! metadata can be outdated, the leader's log must also continue the stray's, and then every replica must pass a scrub. Any
 //! change of the partition in between ends the check. A shard checks one stray at a time.
+//!
+//! The check runs every minute with `vltava.healing.mode=on`, unless retention is paused. The strays of deleted or
+//! unknown topics always stay, as does one with a quarantined file. So can that of a killed leader, which may have
+//! records beyond the end of its epoch.
 
 use crate::context::{Context, Deadline};
 use crate::interface::Level;

@@ -2,6 +2,8 @@
 //!
 //! The controller refuses partitions that do not fit, but an earlier release may have accepted them, or the budget was lowered.
 //! Such a broker must still start, or nobody could delete them. A replica with a directory is always opened.
+//!
+//! Replicas are left out once the partitions need more than 80 % of the budget, beginning with the largest topics.
 
 use crate::context::Context;
 use crate::interface::metrics::HealthIssue;

@@ -1,4 +1,9 @@
 //! Chooses the log directory of a replica, and recognizes one that must not start again empty.
+//!
+//! A partition whose only replica is missing stays offline, even with `unclean.leader.election.enable`, because its
+//! disk may only be unmounted. If a reassignment was adding replicas, that setting elects an unfinished copy once the
+//! original broker stops. When a missing disk returns, the old copies of replicas that were fetched again become
+//! strays.
 
 use crate::context::Context;
 use crate::log_dir::{CheckpointRow, Freshness, METADATA_DIR, replica_dirs};

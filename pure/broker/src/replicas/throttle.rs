@@ -6,6 +6,8 @@
 //!
 //! When a rate or a share changes, the samples are scaled with it, so that it does not apply to bytes that are already
 //! copied.
+//!
+//! Throttles do not apply to a degraded broker.
 
 use crate::context::Context;
 use metadata::Partition;

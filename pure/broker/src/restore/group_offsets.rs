@@ -1,4 +1,15 @@
 //! Returns the positions of all groups to the restore point, and keeps them within their partitions. See `coordinator::restore`.
+//!
+//! | Case | The group resumes at |
+//! |---|---|
+//! | It was reset to a lower offset after the point | That lower offset |
+//! | Its offset is beyond the end of the restored partition | The end |
+//! | The bucket has only commits from after the point | The start of the partition; the report names the group |
+//! | Its first commit was not uploaded, or is in an aborted transaction | `auto.offset.reset` |
+//! | `--newest`, `--read-only`, or a backup without a restore point | Its newest uploaded offset |
+//!
+//! The start offsets and acknowledgements of share groups follow the same rules. One that began after the point returns
+//! to where it began, if that was uploaded.
 
 use super::PartitionReport;
 use bytes::Bytes;

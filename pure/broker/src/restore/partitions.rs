@@ -1,4 +1,12 @@
 //! Inspects the objects of each partition, and writes the manifests from which the restored cluster starts.
+//!
+//! A group that returns to an earlier offset may need records that were deleted since. Within the grace period, they
+//! come back from the offset at which it resumes.
+//!
+//! Kafka Streams deletes the records of a repartition topic once it has read them. So a topic with unlimited retention
+//! that is a repartition topic or has transactions gets back all records that were deleted after the point. Their
+//! objects stay for two upload intervals and two minutes, even without a grace period. The restore needs `--force` if
+//! the point was held back for longer, the topic was purged, or records were deleted while their upload was failing.
 
 use super::group_offsets::{self, Groups};
 use super::{Damage, Depth, Restore};

@@ -1,5 +1,9 @@
 //! Keeps the retention that the source's configuration files had set, or a change after the metadata backup. Otherwise the
 //! restored cluster would delete its history.
+//!
+//! A longer default retention or another `cleanup.policy` becomes a config of each topic, and the dry run lists it.
+//! With `--point`, the values at that point apply. A topic whose policy at that point is unknown gets `delete` with
+//! unlimited retention.
 
 use super::{PartitionReport, Restore};
 use crate::replicas::log_config::cleanup;

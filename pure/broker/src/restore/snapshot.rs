@@ -1,4 +1,8 @@
 //! The metadata of a restored cluster: the backup without its nodes, and with every partition awaiting its first leader.
+//!
+//! Topics and partitions that were created after the backup are left out, but their objects stay. If such a partition
+//! is added again, it uploads nothing until its old copy is moved away. New producer ids are higher than those of the
+//! original and of every earlier restore.
 
 use super::{PartitionReport, Restore};
 use crate::recovery::skip_ahead;

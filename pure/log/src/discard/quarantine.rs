@@ -2,6 +2,15 @@
 //!
 //! Whole segments are renamed, and only the cut part of a segment is copied. The files of the latest removal take no more
 //! space than the log did. Older ones are evicted beyond a limit, and all of them when the disk is nearly full.
+//!
+//! Crash recovery, repairs, accepted losses and divergence from the leader quarantine records. Retention, compaction,
+//! DeleteRecords and completed moves never do. Every start logs the names of the files.
+//!
+//! - A partition keeps 16 files and 1 GiB, or its latest removal if that is larger.
+//! - All are deleted when free space is below both 5 % and 1 GiB, and when the replica is removed.
+//! - A follower keeps at most 16 MiB of a segment that it cuts above its high watermark.
+//! - On a full disk, an unsynced tail is truncated without a copy.
+//! - A file that was cut from the middle of a segment begins with the damaged bytes, which a reader must skip.
 
 use super::Permit;
 use crate::recovery::tail;

@@ -3,6 +3,10 @@
 //! The shard writes a small one itself. A large one is frozen, and the next sync job writes it under a temporary name. Only the
 //! shard gives it its final name, because the log may have been truncated meanwhile. Until then, recovery replays from an
 //! earlier snapshot, whose segment is therefore kept.
+//!
+//! A snapshot takes 46 bytes for each retained batch, and is large above 64 KiB. Within a segment, a large one is
+//! written only after at least as many bytes of records, so a crash replays about that much. With many producers, a
+//! small `segment.bytes` is therefore expensive.
 
 use crate::producers::producer_snapshot;
 use crate::state::Frozen;

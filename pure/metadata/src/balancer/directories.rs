@@ -1,4 +1,6 @@
 //! Evens out the log directories of one broker. The broker does this itself, one replica at a time.
+//!
+//! It begins when the used shares of two directories are over 10 points apart.
 
 use super::policy::is_pinned;
 use super::{DirectoryLoad, Load, Policy};

@@ -3,6 +3,16 @@
 //! Under constant load the moves end: each one restores a replica, adds a rack or the leader rack, relieves a disk that no
 //! move refills, lowers the sum of the brokers' squared deviations from the mean, or evens out a topic without giving cause
 //! for another move.
+//!
+//! - Healing begins with the partitions that have the fewest copies, then the internal topics, then the smallest. It
+//!   puts the replica count before racks, and restores the spread five minutes after a rack is back.
+//! - A disk above `vltava.balancing.disk.percent.max` sheds replicas, in sync or not, until it is 5 points below that.
+//!   That waits only during maintenance or a mass failure, and for two minutes after a restart or a move.
+//! - Other balancing waits while a broker with replicas is down, while a node is degraded or in maintenance, for five
+//!   minutes after a restart, and for two after a move.
+//! - A replica moves for its topic's sake if its broker has at least two more of that topic than another.
+//! - No move reduces a partition's racks. None goes to a node that is in maintenance, or degraded by more than a wrong
+//!   clock.
 
 use super::layout::{BYTES, Layout, Origin, Step, TRAFFIC, Weight};
 use super::{

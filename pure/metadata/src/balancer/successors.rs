@@ -7,6 +7,9 @@
 //!
 //! For example, if replicas lie on neighbours, broker 3 leads only `[3, 4, 5]`. Afterwards it also leads some of `[3, 2, 4]` and
 //! `[3, 1, 2]`, and has four successors instead of two.
+//!
+//! With five or more brokers, the aim is that none inherits more than a quarter of a failed one's leaderships. New
+//! partitions need no reordering, because placement spreads each leader's followers over seven brokers.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use types::NodeId;

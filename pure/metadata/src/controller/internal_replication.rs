@@ -1,6 +1,10 @@
 //! Raises the replication factor of internal topics that were created while the cluster had too few brokers.
 //!
 //! A factor that the operator chose, by creating or reassigning the topic, is recorded in `cluster_state` and left alone.
+//!
+//! Replicas are added once three brokers run, or two if the setting is 2. They are not added while a node runs Kafka,
+//! or if the active controller is a controller-only node whose own configuration lacks the setting. Cancelling the
+//! increase counts as choosing a factor.
 
 use super::Reassignment;
 use crate::config::{Setting, Settings};

@@ -1,4 +1,15 @@
 //! What a restore makes of one partition: which segments it takes, what is damaged, and which transactions it aborts.
+//!
+//! A forced restore treats damage as follows. Whatever it leaves out stays in the bucket until the topic is deleted or
+//! purged, and later commands name the skipped offsets.
+//!
+//! - A data object keeps its intact batches. An index or a page is rebuilt from the other objects.
+//! - A manifest is rebuilt too. Records that were deleted since the last metadata backup return, and so can those that
+//!   an unclean election has replaced since then.
+//! - A segment that has lost both its index and its manifest or page is left out.
+//! - A partition that is lost whole starts empty at its last known offset, or at 0 if it never uploaded.
+//! - An old copy that outranks the one in use is restored, unless its manifest and claim are moved away first.
+//! - If the newest metadata backup is damaged, an older one is used.
 
 use super::builder::aborted_at;
 use super::recovery::gap;

@@ -1,6 +1,9 @@
 //! Finds the transactions that were committed after a time, and may therefore be incomplete in other partitions.
 //!
 //! All markers of a transaction have the time of its decision, so each partition comes to the same result by itself.
+//!
+//! A transaction that has read the output of an aborted one was decided later, so it is aborted too, as far as the
+//! brokers' clocks agree. Only a step of its coordinator's clock can split a transaction.
 
 use super::Objects;
 use super::builder::aborted_at;

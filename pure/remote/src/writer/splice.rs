@@ -1,6 +1,8 @@
 //! Uploads offsets a second time from the local log: to replace damaged objects, or to merge small ones.
 //!
 //! A merge only makes the next upload begin earlier, so it costs no additional write or download of records.
+//!
+//! It replaces the small objects of a segment with one of up to 8 MiB.
 
 use super::{Leader, Writer};
 use crate::audit::Finding;

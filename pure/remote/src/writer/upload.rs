@@ -1,4 +1,20 @@
 //! Decides when records are uploaded, and uploads them as one remote segment: a scan, then its parts and index in parallel.
+//!
+//! | What | When it is uploaded |
+//! |---|---|
+//! | A closed segment | Once it is synced and below the last stable offset |
+//! | Records in the active segment | After `vltava.remote.upload.interval.ms`, and up to two seconds more |
+//! | A group's first position in a partition | Within seconds |
+//! | Whatever is pending at a clean shutdown | During the shutdown, for up to 4 s |
+//!
+//! An upload from the active segment takes two writes, a listing and a deletion, and a third write above 4 MiB or with
+//! transaction markers. An idle partition sends no requests, apart from the sweep. An upload holds one object in
+//! memory, so objects have 16 MiB from a budget of 768 MiB, 8 MiB at 512 MiB, and 4 MiB below 384 MiB.
+//!
+//! The bucket keeps the values that compaction removes until the log is uploaded again: when its copy has grown to
+//! twice its size, after a purge, or when the topic stops being compacted. A leader keeps tombstones until they are
+//! uploaded. A partition with transactions or group offsets is compacted only after two upload intervals and two
+//! minutes, because a restore may undo its newest records.
 
 use super::{Leader, Outcome, Splice, Writer, start};
 use crate::backoff::Backoff;

@@ -23,6 +23,10 @@ pub struct ReassignOptions {
     #[arg(long)]
     dry_run: bool,
     /// The replication throttle for each broker, such as 50MB/s
+    ///
+    /// Nothing moves if it cannot be set. It replaces a broker's own rates until the command ends, also after Ctrl-C.
+    /// After SIGKILL, set those again. Your own lists of throttled replicas are restored too, but after an interruption
+    /// a list other than `*` keeps the moving replicas.
     #[arg(long, value_name = "RATE", value_parser = rate)]
     throttle: Option<Rate>,
 }

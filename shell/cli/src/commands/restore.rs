@@ -14,6 +14,24 @@ use terminal::table::{Table, count, printable, size};
 use vltava_client::{NodeId, Text, Timestamp};
 
 /// Rebuild a cluster, or some of its topics, from its bucket on one empty node.
+///
+/// The restored node can be any broker of the original cluster, or a dedicated controller. Topics keep their ids, and
+/// with --replace so does the cluster. Retention, compaction and the expiry of group offsets stay paused until you
+/// delete the dynamic config vltava.log.retention.paused.
+///
+/// Until then you can repeat the restore, for example after missing objects have arrived. Stop the restored cluster,
+/// and do a dry run, which names the original's last point. Then restore into empty directories with that --point. What
+/// the first restored cluster wrote is left out.
+///
+/// Only the dry run and --force read all records. The dry run exits with 1 if an object is missing, corrupt or
+/// archived. With --force, consumers skip the missing offsets, so a transaction may be incomplete, and a compacted key
+/// may have an older value. A partition whose uploads never caught up starts empty.
+///
+/// A restore needs --newest or --force if the cluster has transactions or groups but never had a restore point, if a
+/// topic was compacted after the point, or if a commit was uploaded after the backup but is dated before its point.
+///
+/// With --read-only, the cluster has the newest records and group offsets, and with --topic no group offsets. It takes
+/// no --point, aborts no transactions, skips no damage, and cannot tier or back up new records.
 #[derive(Debug, Args)]
 #[command(after_help = "Without --replace or --read-only this is a dry run that reads every object.
 Afterwards, start this node, then the other brokers with empty directories and --join.

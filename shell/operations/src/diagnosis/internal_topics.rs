@@ -25,7 +25,7 @@ pub(super) fn findings(Cluster { metadata: overview, nodes, .. }: &Cluster, work
             let what = format!("it has cleanup.policy={policy}, so retention deletes {content} still in use");
             let fix = format!(
                 "run `vltava topic alter {name} --config cleanup.policy=compact`, and do not add partitions; see \"Repair an \
-                 internal topic\" in docs/upgrade.md"
+                 internal topic\" in docs/restarts.md"
             );
             findings.push(Finding::new(PROBLEM, &about, what).fix(fix));
         }

@@ -65,7 +65,7 @@ pub struct Move {
     pub to: Vec<Id>,
     /// The size of one replica.
     pub bytes: u64,
-    /// Why it moves, as `docs/scaling.md` lists.
+    /// Why it moves, as the help of `vltava cluster balance` explains.
     pub reasons: Vec<&'static str>,
 }
 

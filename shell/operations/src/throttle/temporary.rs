@@ -1,6 +1,10 @@
 //! A throttle that lasts for one command, and leaves the operator's standing throttles as it found them.
 //!
 //! Nothing records who set a throttle. That of an interrupted command is recognized by its lists; see `brokers_of_moves`.
+//!
+//! Such a throttle, or one of `kafka-reassign-partitions`, is replaced and then removed, also by `cluster moves
+//! --cancel`. If any topic has a list of the operator's own, the brokers' rates may be the operator's too, so they
+//! stay.
 
 use super::{Copies, FOLLOWERS, LEADERS, RATES, Rate, alter, broker, involved, lists, not_set};
 use crate::error::OperationError;

@@ -1,4 +1,7 @@
 //! The cluster's record bytes within and between racks, and how to reduce the latter.
+//!
+//! There is advice if at least 10 % of the producers' or the consumers' bytes cross racks or have an unknown rack, and
+//! at least 5 MB were seen in the last one to two minutes.
 
 use super::offenders::Finding;
 use super::whole;
@@ -14,8 +17,8 @@ const SECONDS_PER_MONTH: f64 = 30.0 * 86_400.0;
 const FOR_PRODUCERS: &str = "set client.rack and partitioner.rack.aware=true in producers without keys; if all producers of a \
     topic are in one rack, set its vltava.leader.rack";
 const FOR_CONSUMERS: &str = "set each consumer's client.rack to the broker.rack of its zone, keep a replica in that rack, and \
-    check that follower fetching is on (docs/rack-awareness.md)";
-const FOR_UNKNOWN: &str = "list the clients' networks in vltava.rack.networks (docs/rack-awareness.md)";
+    check that follower fetching is on (docs/scaling.md)";
+const FOR_UNKNOWN: &str = "list the clients' networks in vltava.rack.networks (docs/scaling.md)";
 
 #[derive(Debug, Default)]
 pub struct RackTraffic {

@@ -2,6 +2,18 @@
 //!
 //! A new node whose bootstrap servers name only itself is either the first of its cluster, or that node on an empty disk.
 //! In the second case its peers keep connecting to it, so it listens for them before it writes anything.
+//!
+//! It listens for 1.5 times `controller.quorum.fetch.timeout.ms`, unless the bootstrap servers are only loopback
+//! addresses.
+//!
+//! | Who connects | The node |
+//! |---|---|
+//! | No node of a cluster | Creates a cluster |
+//! | The active controller, without TLS or SASL | Joins that cluster as a replacement |
+//! | A node over TLS or SASL, or a cluster without an active controller | Exits |
+//!
+//! It therefore creates a second cluster if its peers are down, or if it was no longer a voter. The health check
+//! `foreign_cluster` reports that later. It compares cluster ids, so it misses a node whose `vltava.cluster.id` is set.
 
 use crate::config::{Address, Config, ListenerAccess};
 use crate::runtime::executor;

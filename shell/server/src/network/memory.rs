@@ -8,6 +8,8 @@
 //!    In 128 MiB, requests of 1 MiB stop at 108 MiB, and one of 100 KiB still passes up to 116. A connection that has never
 //!    completed a request above 1 KiB leaves two steps more, because a flood of frozen requests comes from such connections.
 //! 3. One request that has waited for long may *overdraw* the pool, so that neither its size nor smaller ones block it for ever.
+//!
+//! That wait is 200 ms. Every connection can always have one request of up to 1 KiB in progress.
 
 use broker::HealthIssue;
 use broker::types::memory::{self, Budget, Pool};

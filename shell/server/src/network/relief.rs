@@ -1,6 +1,12 @@
 //! Chooses the connections to close while memory is short: those that hold the most and progress least.
 //!
 //! Nothing is measured while memory suffices. During a shortage, each shard samples its connections ten times a second.
+//!
+//! - Requests: a connection is closed if it sends less than 16 KiB, or a thirtieth of its request, in a second, or if
+//!   its requests have waited in the broker for 15 s.
+//! - Responses: a connection is closed if it reads less than 16 KiB in 5 s. Beyond the pool's limit, so are those that
+//!   hold the most for the longest.
+//! - Connections: those with the fullest socket buffers are closed first, then those that have been idle the longest.
 
 use crate::network::memory::{NetworkMemory, Pools};
 use broker::types::memory::Pool;

@@ -1,4 +1,7 @@
 //! Charges HTTP responses to the memory budget until they are sent.
+//!
+//! While that memory is short, a scrape waits for up to 3 s, other responses above 32 KiB get status 503, and a client
+//! that reads nothing for a second is closed. While all 64 connections are open, so is an idle one.
 
 use axum::body::{Body, Bytes, HttpBody};
 use axum::extract::{Request, State};

@@ -1,4 +1,9 @@
 //! Checks at startup that the bucket exists, and that this node may list, write, read and delete its objects.
+//!
+//! - If the bucket does not exist, the node exits. A `file://` directory is created instead, if the cluster has never
+//!   used a bucket.
+//! - If a check fails on a new node, it exits with the cause. A node that has run before logs the error, and serves its
+//!   local records.
 
 use super::ObjectBucket;
 use super::errors::{is_bucket_missing, is_request_rejected};

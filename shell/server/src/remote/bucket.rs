@@ -1,5 +1,8 @@
 //! Implements `remote::Bucket` with the `object_store` crate. Job threads block on the requests, and further threads drive their
 //! connections.
+//!
+//! A completed write must be visible to every later read and listing. Conditional writes and multipart uploads are not
+//! needed. Uploads to S3 carry a SHA-256 checksum, which Object Lock requires.
 
 use super::Location;
 use super::errors::{cause, classify, is_archived, is_beyond_end, is_bucket_missing};

@@ -2,6 +2,9 @@
 //!
 //! This is below the library, so that a listing continues at its page, and all requests share the decision to give up. Every request
 //! is idempotent, because an object never changes.
+//!
+//! A request is retried for five minutes, unless the endpoint has never responded. The first start of a new or restored
+//! node does the same.
 
 use super::archive::ColdObjects;
 use super::timeouts::Timeouts;

@@ -2,6 +2,9 @@
 //!
 //! A download fails when nothing arrives for a while. Socket buffers and proxies hide the progress of an upload, so its timeout
 //! follows the earlier uploads of about its size: it doubles when one has timed out, and shrinks when one was fast.
+//!
+//! Both begin at 30 s. An upload gets four times as long as the last one of its size took, and at most 30 s plus 1 s
+//! for each 8 KiB.
 
 use object_store::ClientOptions;
 use object_store::client::{

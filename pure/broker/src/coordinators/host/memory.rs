@@ -1,4 +1,7 @@
 //! Charges the coordinators' state to the memory budget, and refuses new state of the heaviest users when memory is scarce.
+//!
+//! A coordinator partition stays unloaded if it would take all stored state above 80 % of the budget. Its clients
+//! retry, and listing groups fails, until enough is deleted.
 
 use crate::context::Context;
 use crate::coordinators::host::{Host, Hosted, HostedCoordinator};

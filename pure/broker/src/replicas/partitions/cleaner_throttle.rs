@@ -2,6 +2,9 @@
 //!
 //! Each shard has one compaction in progress, which starts once the shard has got its memory. With a rate it runs in steps, and no
 //! thread waits between them. The shards book their steps on one schedule, so a single busy shard gets the broker's whole rate.
+//!
+//! All compactions of a broker share a sixteenth of the memory budget, or `log.cleaner.dedupe.buffer.size` if that is
+//! lower. A partition whose keys do not fit takes several passes, and its retention waits during each.
 
 use crate::context::{Context, Deadline};
 use crate::interface::Message;

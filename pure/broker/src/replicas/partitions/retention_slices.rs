@@ -1,4 +1,7 @@
 //! Limits the segments that retention deletes in one turn of a shard, because each is renamed on the shard's thread.
+//!
+//! Up to 32 are deleted at a time, in a fifth of the shard's time. The log start offset moves at once, and the files
+//! follow.
 
 use crate::context::{Context, Deadline};
 use crate::replicas::Replicas;

@@ -3,6 +3,15 @@
 //! An uploaded record is final. A leader that lacks it would give its offset to another record, so it adopts the
 //! bucket's records first, and ends the transactions whose markers were lost. This is also how a restored cluster gets
 //! its records. A clean election never waits for the bucket.
+//!
+//! - The replica may lack uploaded records after an unclean election, or if it was the last in sync and lost power. The
+//!   partition then has no leader while the bucket is unreachable.
+//! - Objects that are newer than the manifest that the leader found are not served, even if they arrive later. They
+//!   stay until the topic is deleted or purged.
+//! - If an unclean election loses the newest record of a compacted key, the key can return to an older value than the
+//!   bucket had.
+//! - The winner of a clean election that has missed a DeleteRecords serves the deleted records until it has read the
+//!   bucket. If no uploaded record remains there, it keeps them, as Kafka does.
 
 use crate::context::Context;
 use crate::replicas::Replicas;

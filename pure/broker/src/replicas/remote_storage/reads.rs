@@ -1,5 +1,14 @@
 //! Fetches and lookups by time that need remote records. They wait for a limited time, and their downloads continue
 //! after a timeout. Deletions wait for uploads in the same way.
+//!
+//! DeleteRecords and DeleteTopics wait for half of their timeout and at most 15 s, because only uploaded records can be
+//! undeleted. Then they proceed, and the broker logs a warning. DeleteRecords does not wait for a failing bucket or an
+//! open transaction, and DeleteTopics stops waiting when its client disconnects. Records that are produced during the
+//! wait may be missed.
+//!
+//! `read_committed`, share groups, lookups by time and fetching from followers all cover remote records. As in Kafka,
+//! the lookup of the largest timestamp covers only local ones. The last tiered offset (ListOffsets -5) includes the
+//! uploaded part of the active segment, so the earliest pending upload (-6) is -1 once every record is uploaded.
 
 use crate::context::{Context, Deadline};
 use crate::interface::Level;

@@ -1,5 +1,21 @@
 //! Only replicas that serve their intact records, while their damaged offsets are unreadable. That ends when retention or
 //! DeleteRecords passes those offsets, the files are restored, or the operator gives them up.
+//!
+//! Meanwhile the files stay as they are. A read or a search by timestamp that could reach the damage gets
+//! `CORRUPT_MESSAGE`. In a compacted topic, the damage clears only when its whole segment is deleted. Kafka would take
+//! such a partition offline, so the damage must be cleared before a rollback.
+//!
+//! The partition goes offline instead where serving the other records could give a wrong result:
+//!
+//! - It belongs to `__consumer_offsets`, `__transaction_state` or `__share_group_state`.
+//! - The end of the log is unknown, because its last records were damaged after a crash.
+//! - The last records are damaged, and the topic has a bucket. An unclean election takes them from there.
+//! - A transaction's marker may be among the damaged records, and no index or producer snapshot has its outcome.
+//! - The directory has segments of another log.
+//! - The damage is found at the first start after Kafka.
+//!
+//! An election gives up the records only if it names the partition. The broker then reads the whole log, and gives up
+//! any further damage too.
 
 use super::Origin;
 use crate::context::Context;

@@ -66,7 +66,10 @@ pub const TABLE: &[Definition] = &[
         .at_least(1)
         .doc("Duration of each sample for controller mutation quotas."),
     int("controller.socket.timeout.ms", "30000").inactive(NODE_TIMEOUTS),
-    list("cordoned.log.dirs", "").per_broker().doc("Log directories that get no new replicas, or * for all of them."),
+    list("cordoned.log.dirs", "").per_broker().doc(
+        "Log directories that get no new replicas, or * for all of them. Below metadata.version 4.3-IV0, only a \
+         dynamic * keeps new topics away, and only with a Vltava controller.",
+    ),
     long("follower.replication.throttled.rate", "9223372036854775807")
         .at_least(0)
         .cluster_wide()
@@ -118,8 +121,10 @@ pub const TABLE: &[Definition] = &[
     long("replica.lag.time.max.ms", "30000")
         .doc("A follower that has not caught up for this long is removed from the ISR."),
     string("replica.selector.class", NULL).doc(
-        "Set to org.apache.kafka.common.replica.RackAwareReplicaSelector to let consumers fetch from a \
-         follower in their client.rack. Any other value turns that off. Unset: on in a cluster that was created with racks.",
+        "Set to org.apache.kafka.common.replica.RackAwareReplicaSelector to let consumers fetch from a follower \
+         in their client.rack. Any other value turns that off. Unset: on in a cluster that was created with \
+         racks. Only if it is set do clients of Fetch version 11, such as librdkafka 2.0, use followers; they can \
+         stall on one whose replica has moved or left the ISR.",
     ),
     int("replica.socket.receive.buffer.bytes", "65536").inactive(REPLICATION),
     int("replica.socket.timeout.ms", "30000").inactive(NODE_TIMEOUTS),

@@ -5,8 +5,9 @@ use crate::condition::{ENABLE, MAINTENANCE_WAIT, QUIET, TIMEOUT};
 
 pub const TABLE: &[Definition] = &[
     boolean(ENABLE, "true").cluster_wide().doc(
-        "Whether a broker that hangs, is much slower than the others, lacks disk space or has a wrong clock gives up its \
-         leaderships, and leaves the ISRs that it delays.",
+        "Whether a broker that hangs, is much slower than the others, lacks disk space or has a wrong clock gives \
+         up its leaderships, and leaves the ISRs that it delays. With false, demoted brokers return at once, and \
+         one that hangs is fenced after broker.session.timeout.ms.",
     ),
     long(QUIET, "10000").at_least(0).cluster_wide().doc(
         "How long a degraded broker must be free of its fault before it returns. The time doubles, up to 64 times this, whenever \

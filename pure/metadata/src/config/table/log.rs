@@ -126,7 +126,9 @@ pub const TABLE: &[Definition] = &[
     int("num.recovery.threads.per.data.dir", "2").at_least(1).cluster_wide().inactive(DISK_THREADS),
     long("vltava.log.dirty.bytes.max", "0").at_least(0).doc(
         "The data per log directory that may await write-back before appends to it are delayed. 0 adapts it to \
-         the speed of the disk.",
+         the speed of the disk. It then starts at 32 MiB, and follows what the disk writes in two seconds. All \
+         directories together stay below the kernel's threshold, usually 10 % of the memory. Outside Linux, 0 \
+         means no limit.",
     ),
     long("vltava.log.free.bytes.min", "0").at_least(0).cluster_wide().doc(
         "A log directory with less free space than this gives up its leaderships, and rejects produce requests for \

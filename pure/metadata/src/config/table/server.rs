@@ -108,8 +108,8 @@ pub const TABLE: &[Definition] = &[
         .doc("Time without a write after which a partition discards the state of an idempotent producer."),
     int("producer.purgatory.purge.interval.requests", "1000").inactive(PURGATORY),
     long("queued.max.request.bytes", "-1").doc(
-        "Maximum bytes of requests in memory before the broker stops reading from sockets, or -1 for no \
-         limit.",
+        "Maximum bytes of requests in memory before the broker stops reading from sockets, or -1 for no limit. It \
+         also caps the memory for unread responses.",
     ),
     int("queued.max.requests", "500").at_least(1).inactive(QUEUE),
     int("quota.window.num", "11").at_least(1).doc("Number of samples for client quotas."),
@@ -120,7 +120,10 @@ pub const TABLE: &[Definition] = &[
     long("socket.connection.setup.timeout.ms", "10000").inactive(NODE_TIMEOUTS),
     int("socket.listen.backlog.size", "50").at_least(1).doc("Maximum number of connections waiting to be accepted."),
     int("socket.receive.buffer.bytes", "102400")
-        .doc("Socket receive buffer size (SO_RCVBUF), or -1 for the operating system's default."),
+        .doc(
+            "Socket receive buffer size (SO_RCVBUF), or -1 for the operating system's default. If unset, the kernel \
+             tunes one busy connection for each 32 MiB of the memory budget, and the others get 100 KiB.",
+        ),
     int("socket.request.max.bytes", "104857600")
         .at_least(1)
         .doc("Maximum size of a request. A larger one closes the connection before memory is allocated for it."),
@@ -184,12 +187,18 @@ pub const TABLE: &[Definition] = &[
         .valid(Valid::OneOf(&["text", "json"]))
         .doc("Format of the broker log: text or json."),
     long("vltava.memory.bytes", "0").at_least(0).doc(
-        "The memory budget of the process, at least 128 MiB. With 0, it is the memory limit of the container or cgroup, \
-         or else half of the machine's memory.",
+        "The memory budget of the process, at least 128 MiB. With 0, it is the memory limit of the container or \
+         cgroup, or else half of the machine's memory. A cgroup's limit is the lowest of its own and its \
+         parents', including memory.high. The node refuses a budget above the limit at which the kernel would \
+         kill it.",
     ),
     int("vltava.shards", "0")
         .between(0, 255)
-        .doc("Number of threads that serve partitions and clients. With 0, there is one for each available core, but beyond two at most one for each 128 MiB of vltava.memory.bytes."),
+        .doc(
+            "Number of threads that serve partitions and clients. With 0, there is one for each available core, but \
+             beyond two at most one for each 128 MiB of vltava.memory.bytes. It can change at any restart, and does \
+             not affect the memory budget.",
+        ),
     password("vltava.zookeeper.sasl.jaas.config", NULL)
         .doc("JAAS entry for SASL authentication to ZooKeeper, as in the Client section of Kafka's JAAS file."),
 ];

@@ -51,7 +51,10 @@ pub const TABLE: &[Definition] = &[
     long("vltava.remote.cache.bytes", "536870912")
         .at_least(0)
         .cluster_wide()
-        .doc("Disk space of the broker for downloaded records."),
+        .doc(
+            "Disk space of the broker for downloaded records. They are unnamed files in the log directories, which df \
+             counts and du does not. Each core may use one chunk of 4 MiB beyond this.",
+        ),
     long("vltava.remote.deletion.grace.ms", "-1").at_least(-1).cluster_wide().doc(
         "How long objects stay after their records or their topic were deleted, so that `vltava bucket undelete` can bring them \
          back. -1 is 24 hours, or 0 in a cluster that has used its bucket below vltava.version 4.",
@@ -60,13 +63,21 @@ pub const TABLE: &[Definition] = &[
         "Reads remote storage, but uploads and deletes nothing. A cluster that starts at new addresses sets it, because \
          it may be a copy.",
     ),
-    string("vltava.remote.storage.access.key.id", NULL).doc("The S3 access key, or the Azure storage account."),
-    string("vltava.remote.storage.endpoint", NULL).doc("The URL of an S3-compatible server, or of an Azure endpoint."),
+    string("vltava.remote.storage.access.key.id", NULL).doc(
+        "The S3 access key, or the Azure storage account. Unset: from the AWS_, GOOGLE_ or AZURE_ variables, and \
+         then the instance's role; ~/.aws is not read. A setting always wins, so temporary credentials must come \
+         wholly from the environment.",
+    ),
+    string("vltava.remote.storage.endpoint", NULL).doc(
+        "The URL of an S3-compatible server, or of an Azure endpoint. http:// is not encrypted. The variable \
+         SSL_CERT_FILE names a private CA.",
+    ),
     string("vltava.remote.storage.region", NULL).doc("The region of the S3 bucket."),
     password("vltava.remote.storage.secret.access.key", NULL).doc("The S3 secret key, or the Azure account key."),
     string("vltava.remote.storage.url", NULL).doc(
-        "The bucket for tiered storage and backups: s3://BUCKET/PREFIX, gs://BUCKET/PREFIX, az://CONTAINER/PREFIX or \
-         file://DIRECTORY. It must be the same on every node.",
+        "The bucket for tiered storage and backups: s3://BUCKET/PREFIX, gs://BUCKET/PREFIX, az://CONTAINER/PREFIX \
+         or file://DIRECTORY. It must be the same on every node. A relative directory is resolved against the \
+         working directory, even in a configuration file.",
     ),
     long("vltava.remote.sweep.interval.ms", "86400000")
         .at_least(1)

@@ -69,7 +69,10 @@ pub const TABLE: &[Definition] = &[
     boolean("preallocate", "false").doc("Preallocates the disk space of each new segment."),
     long("remote.copy.lag.bytes", "-1").at_least(-1).inactive(COPY_LAG),
     long("remote.copy.lag.ms", "0").at_least(-1).inactive(COPY_LAG),
-    boolean("remote.log.copy.disable", "false").doc("Stops the uploads of a tiered topic. Its remote records stay readable."),
+    boolean("remote.log.copy.disable", "false").doc(
+        "Stops the uploads of a tiered topic. Its remote records stay readable. Its local retention must then \
+         equal its total retention.",
+    ),
     boolean("remote.log.delete.on.disable", "false").doc("Allows disabling remote.storage.enable, which then deletes the records that are only remote."),
     boolean("remote.storage.enable", "false").doc("Tiers the topic: records beyond local retention are served from remote storage."),
     long("retention.bytes", "-1")
@@ -98,9 +101,15 @@ pub const TABLE: &[Definition] = &[
         .doc("Refuses the deletion of the topic. An AlterConfigs request that omits it does not turn it off.")
         .internal(),
     string(crate::racks::LEADER_RACK, "")
-        .doc("The broker.rack whose replicas are the preferred leaders. Others lead while it has none in sync.")
+        .doc(
+            "The broker.rack whose replicas are the preferred leaders. Others lead while it has none in sync. New \
+             partitions get a replica there, unless they are assigned by hand. Tools that take the first replica for \
+             the preferred leader may report the topic as imbalanced.",
+        )
         .internal(),
-    boolean("vltava.remote.backup.enable", "true").doc("Uploads the topic although it is not tiered.").internal(),
+    boolean("vltava.remote.backup.enable", "true")
+        .doc("Uploads the topic although it is not tiered. Setting it to false also deletes the backup.")
+        .internal(),
     boolean("vltava.remote.recall.on.disable", "false")
         .doc("Allows disabling remote.storage.enable, which then downloads the records that are only remote.")
         .internal(),

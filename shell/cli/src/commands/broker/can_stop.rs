@@ -15,6 +15,12 @@ const POLL: Duration = Duration::from_millis(500);
 const CONFIRMATIONS: u32 = 3;
 
 /// Check whether a node may be stopped now.
+///
+/// The check takes a few seconds, and up to half a minute if several nodes hang. The console, `migrate status` and the
+/// Helm chart use the same one.
+///
+/// It needs Describe on the cluster. Where all brokers run Kafka, the command checks the ISRs, reassignments and quorum
+/// itself, and also needs Describe and DescribeConfigs on all topics.
 #[derive(Debug, Args)]
 #[command(
     after_help = "It checks ISRs, the quorum, repairs, moves and uploads, and exits with 0 only if the answer is \

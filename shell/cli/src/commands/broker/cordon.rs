@@ -14,6 +14,10 @@ const POLL: Duration = Duration::from_millis(100);
 const POLLS_MAX: u32 = 50;
 
 /// Keep new replicas off a broker.
+///
+/// It sets the broker's cordoned.log.dirs to `*`, until you uncordon or unregister it. New topics, `drain`, `balance`
+/// and `set-replication-factor` then avoid the broker, and a topic that needs more brokers than remain is refused. An
+/// explicit assignment can still name it.
 #[derive(Debug, Args)]
 pub(super) struct Cordon {
     #[command(flatten)]

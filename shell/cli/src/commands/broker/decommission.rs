@@ -23,6 +23,11 @@ const BLOCKED_POLLS_MAX: u32 = 20;
 const PROGRESS_EVERY: u32 = 10;
 
 /// Remove a node: move its replicas, hand over its vote, unregister it.
+///
+/// The vote is removed instead of handed over if the number of voters is even, or if there are five or more and no node
+/// can take it. If the node starts again after it is unregistered, it joins as a new broker.
+///
+/// With --accept-loss, a partition continues on another broker, with what a reassignment had already copied there.
 #[derive(Debug, Args)]
 #[command(
     after_help = "The controller does the work, so it continues after Ctrl-C. Once the command has finished, stop \

@@ -30,6 +30,10 @@ pub struct LogDirs {
 }
 
 /// Move replicas to another log directory of the same broker.
+///
+/// The copy is verified before it replaces the original. If it is damaged, the broker logs an error and keeps the
+/// original. After a restart of the broker, repeat the command. replica.alter.log.dirs.io.max.bytes.per.second limits
+/// the rate until the copy first catches up.
 #[derive(Debug, Args)]
 #[command(
     after_help = "Replicas stay online while they are copied. Without --wait, follow the progress with `vltava broker \

@@ -23,6 +23,12 @@ enum Action {
 }
 
 /// Put a node into maintenance, if it may be stopped now.
+///
+/// It needs Alter on the cluster. `vltava broker list` then shows the condition `maintenance`, and `vltava doctor`
+/// prints a note instead of the problems that it explains.
+///
+/// With --extend, it also renews the maintenance while the node is down or another node is sick. If the node still runs
+/// and may no longer be stopped, the command says so and exits with 1.
 #[derive(Debug, Args)]
 #[command(
     after_help = "It runs the check of `can-stop`, and exits with 0 only if the node may be stopped. No other node \

@@ -44,6 +44,10 @@ actions! {
 }
 
 /// List brokers with their replica counts, leader counts and sizes.
+///
+/// A broker's condition is sound, degraded, maintenance or down. One that is degraded or in maintenance leads only if
+/// no sound replica can. It gets new replicas only if too few others can take them, or if its only fault is a wrong
+/// clock. One that is down is fenced or shutting down.
 #[derive(Debug, Args)]
 struct List;
 

@@ -13,6 +13,10 @@ use terminal::table::Table;
 use vltava_client::{ErrorCode, TopicId};
 
 /// List the deleted topics and records that the bucket still has.
+///
+/// REMOVED counts the offsets that retention or `delete-records` has removed. A topic that still exists is listed as
+/// live if it has such offsets. The state unknown means that the last metadata backup lacks the topic, usually because
+/// it was just created.
 #[derive(Debug, Args)]
 #[command(after_help = "A deletion takes up to 30 s to reach the bucket. With --bootstrap or --command-config, \
 topics that the cluster has just deleted are listed too, as pending.")]

@@ -12,6 +12,20 @@ use terminal::table::{count, printable_lines, size};
 use vltava_client::Offset;
 
 /// Erase a deleted topic, or a topic's removed records, from the bucket now.
+///
+/// It exits with 1 if it has erased nothing, or if versions are known to remain. It does not reach replicas of the
+/// bucket, or the topic's name and configs in metadata backups. All topics that have had the name are checked before
+/// any is erased. To purge the copy of an undelete that no metadata backup knows yet, give its id.
+///
+/// On S3 it also erases noncurrent versions, which needs s3:ListBucketVersions, s3:GetObjectVersion and
+/// s3:DeleteObjectVersion. Purge again when an Object Lock has ended. On Google Cloud Storage and Azure, erase versions
+/// and soft-deleted objects with the provider's tools.
+///
+/// Deleted records remain if their segment also has retained ones: delete the records up to the named offset, and purge
+/// again.
+///
+/// Overwritten values of a compacted topic remain until its leader has compacted them and uploaded its log again. A
+/// purge makes it do so after its next upload or sweep. Then purge again.
 #[derive(Debug, Args)]
 pub struct Purge {
     /// The name or id of the topic; a name covers its deleted predecessors too

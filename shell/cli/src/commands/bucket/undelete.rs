@@ -12,6 +12,17 @@ use terminal::table::{Table, count, printable};
 use vltava_client::{ErrorCode, NewTopic, Offset, OffsetAt, PartitionIndex, Text, TopicPartition};
 
 /// Bring a deleted topic, or a topic's removed records, back as a new topic.
+///
+/// The records are copied through this machine into a topic with a new id. If the topic still exists, the copy has both
+/// its removed and its remaining records. A copy with removed records is not compacted. Transactions keep their
+/// outcomes, and a running producer can write to the new topic.
+///
+/// Only uploaded records come back, and only within vltava.remote.deletion.grace.ms. Notes name the offsets whose grace
+/// period ends during the copy, and count the missing records that the last metadata backup knew about.
+///
+/// A topic that no metadata backup knows gets default configs, and partitions up to the last one with uploaded records.
+/// If an offset was uploaded twice, because the backup was disabled for a time and the leader changed, the later upload
+/// wins, and a note says so.
 #[derive(Debug, Args)]
 #[command(after_help = "The records keep their partitions and offsets. The new topic has unlimited retention.
 

@@ -10,6 +10,16 @@ use terminal::output::write_out;
 use terminal::table::{count, printable_lines, size};
 
 /// Check that the bucket can restore the cluster; the exit status is 1 if it cannot.
+///
+/// It compares the bucket with the list of uploads in the last metadata backup, and the cluster may keep running. It
+/// fails if an object is missing, empty, truncated or archived, if a leader has found remote records missing, or if a
+/// partition's uploads have not caught up since the bucket was enabled or replaced.
+///
+/// It also names topics that are not uploaded, and partitions with unused objects. It does not check deleted topics or
+/// removed records; `undelete` does.
+///
+/// It reads one byte of each object in Glacier Flexible Retrieval, Deep Archive, Intelligent-Tiering or Azure's
+/// Archive. Intelligent-Tiering counts that as an access.
 #[derive(Debug, Args)]
 pub struct Verify {
     #[command(flatten)]

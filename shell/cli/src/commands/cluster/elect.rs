@@ -17,6 +17,20 @@ const LEADER_WAIT: Duration = Duration::from_secs(10);
 const POLL: Duration = Duration::from_millis(100);
 
 /// Run a preferred or unclean leader election.
+///
+/// The winner of an unclean election first fetches what other damaged replicas still have intact, so it may lose less
+/// than the dry run says. The command warns if there is no leader after ten seconds.
+///
+/// Lost offsets within the log become a gap, which consumers skip. New records reuse lost offsets at its end. A key of
+/// a compacted topic can return to an older value, or disappear. A producer whose last batch is lost can get
+/// OUT_OF_ORDER_SEQUENCE_NUMBER, and must be restarted.
+///
+/// A lost transaction marker is written again if an index or a producer snapshot has its outcome. If the index is lost
+/// too, the transactions that may have ended in the gap are aborted in this partition, and the broker logs them. If the
+/// marker cannot be written again, the producer's next marker decides, and without one the transaction hangs.
+///
+/// Giving up an only replica needs metadata.version 3.7-IV2 and a Vltava controller. Without them, delete a topic whose
+/// replica is missing, and create it again.
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
   vltava cluster elect-leaders

@@ -10,6 +10,13 @@ use terminal::table::{Table, count, size};
 use vltava_client::{ClusterPlan, Error, NodeId};
 
 /// Show the moves of healing, balancing and decommissioning.
+///
+/// Sizes are those of the brokers' last load reports. A move that is not catching up has no time left. A move is
+/// blocked once it has copied nothing for five minutes, or if its lost target may have the only other copy of committed
+/// records: start that broker, or reassign the partition.
+///
+/// Moves between a broker's own disks are not listed. `vltava cluster moves` measures all running reassignments,
+/// including your own, over two seconds.
 #[derive(Debug, Args)]
 #[command(
     after_help = "A move is running, queued or only advised, as vltava.healing.mode and vltava.balancing.mode say.

@@ -14,6 +14,18 @@ use terminal::session::Connection;
 use terminal::table::count;
 
 /// Rebuild the metadata quorum from this stopped node after a majority of the voters is permanently lost.
+///
+/// The replicas of the lost nodes are abandoned, and all other brokers are expected to return. The cluster keeps its id
+/// and its restore points, and a static quorum becomes dynamic. Replacement brokers become voters until three nodes
+/// vote. Other survivors and controller-only replacements stay observers. The previous metadata log is kept; delete it
+/// once all replicas are in sync.
+///
+/// Where records are lost, a transaction may remain in part. If the survivor's metadata is older than the bucket's,
+/// newer topics are not served, and its older retention settings apply to the bucket. A newer partition that you add
+/// again reports remote_conflict.
+///
+/// The repair of a metadata log covers one flipped bit per batch, a corrupt quorum-state, and any damage to records
+/// that are in both the log and a snapshot. It replaces the log with a snapshot.
 #[derive(Debug, Args)]
 #[command(
     after_help = "Stop all nodes first, and recover exactly one. Without --apply this is a dry run that reports what may be lost.

@@ -13,6 +13,12 @@ use vltava_client::{Error, ErrorCode, FeatureChange, Text};
 const PROPAGATION: Duration = Duration::from_secs(5);
 
 /// Show the state of a rolling upgrade, or finalize it.
+///
+/// The state is incomplete while some nodes are not upgraded or not running, ready when all are, and then finalized.
+///
+/// Finalizing needs Alter on the cluster. It also enables consumer groups from metadata.version 4.0-IV0, share groups
+/// from 4.2-IV0 and streams groups from 4.2-IV1, and after release 0.1 it sets transaction.version=2. No other Kafka
+/// feature changes. If the state is ready after the last Kafka node was replaced, finalize too.
 #[derive(Debug, Args)]
 #[command(
     after_help = "Until an upgrade is finalized, the cluster writes only what the previous release can read, so every node \

@@ -24,6 +24,17 @@ const PROBE_SECONDS_MAX: u64 = 5;
 ///
 /// Fetches the advertised broker addresses and checks each one: DNS, TCP, the Kafka protocol and the broker's identity.
 /// Then checks the quorum, disks, partitions, consumer groups and transactions, and names clients that misbehave.
+///
+/// The archive of --bundle is readable only by you, and must not exist yet. It needs no access to the HTTP ports, and
+/// reaches dedicated controllers through a broker. The command then exits with 0 if at least one node is in it. Nodes
+/// that are unreachable or run Kafka are listed as missing in summary.txt.
+///
+/// For each node, it has the settings, /health, /metrics and the last 256 KiB of the log. Only numbers, fixed choices
+/// and harmless texts among the settings have their values, and URLs lose their credentials and queries. Metrics that
+/// clients pushed are left out, and above 4 MiB those of partitions.
+///
+/// Without an authorizer, every client may request the archive. A node that has vltava.http.password and no authorizer
+/// therefore withholds its health, metrics and log.
 #[derive(Debug, Args)]
 #[command(after_help = "Connectivity is tested from this machine, so run it where the clients run.
 

@@ -17,6 +17,8 @@ const POLL: Duration = Duration::from_millis(500);
 const POLLS_PER_REPORT: u64 = 20;
 
 /// Disable tiered storage for topics, and download their remote records to every replica.
+///
+/// A broker that restarts begins its download again. A rollback to Kafka is refused until the recall is complete.
 #[derive(Debug, Args)]
 #[command(after_help = "Each replica needs disk space for the whole partition. The topics stay readable and
 writable. If this command is interrupted, the brokers continue; run it again to wait.

@@ -2,6 +2,15 @@
 //!
 //! The data directory or the bootstrap servers show that a cluster was restored. The original's addresses are then removed from the
 //! configuration, before anything connects to them.
+//!
+//! - Nodes that join a restored one ignore `zookeeper.connect`, and all ignore outdated addresses in
+//!   `controller.quorum.voters`, with a warning. Such a voter is reached at its advertised controller listener, or else
+//!   where it listens.
+//! - A read-only restore has the cluster id `ORIGINAL-rehearsal-RANDOM`, although `vltava.cluster.id` may name the
+//!   original. Its nodes ignore a new `--join` whose cluster id differs, and refuse to advertise an address of the
+//!   original unless they listen there.
+//! - An empty node without `--join` counts as a replacement in the original cluster, and does not start while the node
+//!   with its id runs.
 
 mod join_record;
 
