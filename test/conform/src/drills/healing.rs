@@ -6,7 +6,7 @@ use super::{Drill, Outcome, ensure};
 
 pub const DRILLS: &[Drill] = &[Drill {
     name: "self-healing",
-    covers: &[("healing.md", "See what moves"), ("healing.md", "Balancing")],
+    covers: &[("scaling.md", "See what moves"), ("scaling.md", "Balancing")],
     is_quick: true,
     run: self_healing,
 }];

@@ -139,14 +139,12 @@ mod tests {
         "tutorial.md",
         "topics.md",
         "consumer.md",
-        "rack-awareness.md",
         "monitoring.md",
         "production.md",
         "troubleshooting.md",
         "restarts.md",
         "disks.md",
         "scaling.md",
-        "upgrade.md",
         "disaster-recovery.md",
         "zookeeper.md",
         "from-kafka.md",
@@ -216,7 +214,7 @@ mod tests {
     /// A node listens on all interfaces unless it is given a host, and without a configuration file it has no authentication.
     #[test]
     fn recovered_data_is_served_only_on_loopback() -> Outcome {
-        for page in ["disaster-recovery.md", "restore-reference.md", "disks.md", "tiered-storage.md"] {
+        for page in ["disaster-recovery.md", "disks.md", "tiered-storage.md"] {
             for command in sections(page)?.into_iter().flat_map(|section| section.commands) {
                 let is_safe =
                     ["--listen localhost:", "--config", "--dry-run"].iter().any(|flag| command.contains(flag));

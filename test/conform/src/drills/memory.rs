@@ -8,7 +8,7 @@ use std::net::{Ipv4Addr, TcpStream};
 
 pub const DRILLS: &[Drill] = &[Drill {
     name: "frozen-client",
-    covers: &[("memory.md", "Find the cause"), ("troubleshooting.md", "Report a bug")],
+    covers: &[("troubleshooting.md", "Find the cause of memory pressure"), ("troubleshooting.md", "Report a bug")],
     is_quick: false,
     run,
 }];

@@ -4,7 +4,7 @@ use super::cluster::{Cluster, voter_command};
 use super::manual::swap_nodes;
 use super::{Drill, Outcome, ensure};
 
-const PAGE: &str = "rack-awareness.md";
+const PAGE: &str = "scaling.md";
 
 pub const DRILLS: &[Drill] = &[Drill {
     name: "racks",

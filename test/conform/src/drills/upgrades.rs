@@ -4,7 +4,7 @@ use super::cluster::{Cluster, SETTINGS, voter_command};
 use super::{Drill, Outcome, ensure, releases, tiering};
 use std::path::PathBuf;
 
-const PAGE: &str = "upgrade.md";
+const PAGE: &str = "restarts.md";
 const UPGRADE: &[(&str, &str)] = &[
     (PAGE, "Rolling upgrade"),
     (PAGE, "Finalize"),

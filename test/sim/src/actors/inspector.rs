@@ -124,7 +124,7 @@ impl Inspector {
                     let (epoch, leader) = (LeaderEpoch(partition.leader_epoch), NodeId(partition.leader_id));
                     oracle.led(topic.topic_id, &topic_partition, epoch, leader);
                 }
-                // Healing needs a broker without a replica (docs/healing.md).
+                // Healing needs a broker without a replica (docs/scaling.md).
                 if oracle.lost_broker.is_none() {
                     oracle.replica_counts.insert(topic_partition.clone(), partition.replica_nodes.len());
                 }
