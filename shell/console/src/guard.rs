@@ -8,6 +8,7 @@ use crate::error::ApiError;
 use crate::options::{Access, Options};
 use axum::extract::Request;
 use axum::http::{HeaderMap, Method, StatusCode, Version, header};
+use http_guards::host::{host_name, is_own};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 /// Not all of 127.0.0.0/8: a service mesh may deliver remote traffic from another address in it.
@@ -35,10 +36,7 @@ pub fn check_client(options: &Options, peer: IpAddr, request: &Request) -> Resul
     let host = text(headers, "host")
         .and_then(host_name)
         .ok_or_else(|| ApiError::invalid("the Host header is missing or invalid"))?;
-    let address = host.parse::<IpAddr>().ok();
-    let names_loopback = host == "localhost" || address.is_some_and(|address| address.to_canonical().is_loopback());
-    // An IP address cannot be rebound to another server, as a name can.
-    if !names_loopback && address.is_none() && !options.hosts.iter().any(|known| known.eq_ignore_ascii_case(&host)) {
+    if !is_own(&host, &options.hosts) {
         return Err(ApiError::forbidden(format!(
             "the console is not served under the host name `{host}`: add it to {}",
             setting(options, "vltava.console.hosts", "--host")
@@ -47,6 +45,7 @@ pub fn check_client(options: &Options, peer: IpAddr, request: &Request) -> Resul
     let cluster = options.cluster.as_ref().map_err(|why| ApiError::unavailable(format!("no web console: {why}")))?;
     let peer = peer.to_canonical();
     let is_direct = options.proxies.is_direct(peer, headers);
+    let names_loopback = host == "localhost" || host.parse().is_ok_and(|ip: IpAddr| ip.to_canonical().is_loopback());
     let is_local = LOCAL_PEERS.contains(&peer) && names_loopback && is_direct;
     let has_sign_in = !matches!(cluster.access, Access::Anonymous);
     // By default, nginx adds no header, but it uses HTTP/1.0. No browser does.
@@ -90,21 +89,6 @@ pub fn check_origin(options: &Options, method: &Method, headers: &HeaderMap) -> 
         ));
     }
     Ok(())
-}
-
-/// The host of a Host header, in lower case and without brackets.
-pub fn host_name(header: &str) -> Option<String> {
-    let (host, port) = match header.strip_prefix('[') {
-        Some(rest) => rest.split_once(']').filter(|(address, _)| address.parse::<Ipv6Addr>().is_ok())?,
-        None => {
-            let (host, port) = header.split_at(header.find(':').unwrap_or(header.len()));
-            let is_name = (1..=253).contains(&host.len())
-                && host.bytes().all(|byte| byte.is_ascii_alphanumeric() || b".-_".contains(&byte));
-            is_name.then_some((host, port))?
-        }
-    };
-    let is_port = |digits: &str| !digits.starts_with('+') && digits.parse::<u16>().is_ok();
-    (port.is_empty() || port.strip_prefix(':').is_some_and(is_port)).then(|| host.to_ascii_lowercase())
 }
 
 pub fn text<'a>(headers: &'a HeaderMap, name: &str) -> Option<&'a str> {

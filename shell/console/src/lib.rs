@@ -35,7 +35,7 @@ pub use sessions::random_token;
 /// The parsers of untrusted input, for the fuzzer.
 #[doc(hidden)]
 pub mod parsers {
-    pub use crate::guard::host_name;
     pub use crate::records::cursor;
     pub use crate::records::json_field::JsonField;
+    pub use http_guards::host::host_name;
 }

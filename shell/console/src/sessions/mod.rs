@@ -6,7 +6,6 @@
 //! A session keeps its password in memory, and authenticates again every minute, so changing the password or deleting
 //! the user ends it.
 
-mod attempts;
 mod denials;
 mod session;
 mod sign_in;
@@ -19,9 +18,9 @@ use crate::error::{ApiError, Doing};
 use crate::guard;
 use crate::options::Access;
 use crate::worker::Console;
-use attempts::Attempts;
 use axum::http::{HeaderMap, StatusCode, header};
 use base64ct::{Base64UrlUnpadded, Encoding};
+use http_guards::attempts::Attempts;
 use session::Identity;
 use sha2::{Digest, Sha256};
 use std::cell::RefCell;

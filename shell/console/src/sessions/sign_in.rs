@@ -48,13 +48,13 @@ pub async fn sign_in(
     let user = params.optional_text("user")?.filter(|user| user.len() <= USER_BYTES_MAX);
     // A token names no user.
     let account = user.or(params.optional_text("password")?).unwrap_or_default();
-    if !console.sessions.attempts.borrow_mut().begin(peer, account, Instant::now()) {
-        return Err(ApiError::busy("too many failed sign-ins from this address: try again in a minute"));
-    }
+    let attempt = console.sessions.attempts.borrow_mut().begin_sign_in(peer, account, Instant::now());
+    let attempt =
+        attempt.ok_or_else(|| ApiError::busy("too many failed sign-ins from this address: try again in a minute"))?;
     let shown = escape_controls(user.unwrap_or("-"), &[]);
     let log = |error: &ApiError| tracing::warn!("console sign-in of {shown} from {peer} failed: {}", error.message);
     let session = authenticate(console, user, params).await.inspect_err(log)?;
-    console.sessions.attempts.borrow_mut().succeeded(peer, account);
+    console.sessions.attempts.borrow_mut().withdraw(attempt);
     // After authentication, so that nobody learns about the ACLs of another user.
     host_acls::check(console, location, &session).await.inspect_err(log)?;
     // The brokers see only the console's address.

@@ -8,10 +8,10 @@
 //! set, the port also serves plain HTTP without authentication.
 
 use super::Access;
-use super::attempts::{Attempt, Attempts, Fingerprint, Status};
 use super::audit::Audit;
 use axum::http::{HeaderMap, header};
 use base64ct::{Base64, Encoding};
+use http_guards::attempts::{Attempt, Attempts, Fingerprint, Status};
 use metadata::users::{SCRAM_SHA_256, SCRAM_SHA_512};
 use sasl::{Credential, Digest, SaslMechanism, TokenValidator, is_same};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};

@@ -5,9 +5,8 @@
 //! may also use the hosts of the node's listeners and those in `vltava.console.hosts`, and other clients any name. A
 //! browser is recognized by its `User-Agent` or `Accept-Language` header.
 
-use axum::http::uri::Authority;
 use axum::http::{HeaderMap, HeaderValue, header};
-use std::net::IpAddr;
+use http_guards::host::{host_name, is_own};
 
 /// The names that the Host header may have besides `localhost` and IP addresses.
 pub enum Hosts {
@@ -37,14 +36,7 @@ pub fn check(headers: &HeaderMap, hosts: Option<&Hosts>) -> Result<(), &'static 
         ),
         Hosts::OfBrowsers(_) => return Ok(()),
     };
-    let is_own = |host: &str| {
-        let is_address = host.trim_start_matches('[').trim_end_matches(']').parse::<IpAddr>().is_ok();
-        is_address || host.eq_ignore_ascii_case("localhost") || names.iter().any(|own| host.eq_ignore_ascii_case(own))
-    };
-    match Authority::try_from(given.as_bytes()).is_ok_and(|given| is_own(given.host())) {
-        true => Ok(()),
-        false => Err(refusal),
-    }
+    given.to_str().ok().and_then(host_name).filter(|host| is_own(host, names)).map(drop).ok_or(refusal)
 }
 
 /// A page may change the values of User-Agent and Accept-Language. It cannot remove them, or touch Connection or Sec-*.
@@ -107,7 +99,13 @@ mod tests {
         for header in ["host: LocalHost:1", "host: 127.0.0.1", "host: [::1]:1", "host: own:1"] {
             assert!(is_served(header, Some(&hosts)), "{header}");
         }
-        for header in ["host: a.example", "host: localhost.a.example", "host: 127.0.0.1.a.example:1", "host: a b"] {
+        for header in [
+            "host: a.example",
+            "host: localhost.a.example",
+            "host: 127.0.0.1.a.example:1",
+            "host: a b",
+            "host: a@localhost",
+        ] {
             assert!(!is_served(header, Some(&hosts)) && is_served(header, None), "{header}");
         }
     }

@@ -1,6 +1,5 @@
 //! The way into the registry for clients: its HTTP server, and authentication and authorization as on a Kafka listener.
 
-mod attempts;
 mod audit;
 mod authentication;
 mod authorization;

@@ -1,7 +1,13 @@
 //! Remembers recent authentications by client address: those that succeeded, so that a password is not hashed for each
-//! request, and the others, to limit guessing.
+//! request, and the others, to limit guessing. After ten failures in a minute, that user must wait at that address for the
+//! minute to end. After 200, all users at the address must.
+//!
+//! The brokers cannot do this for an HTTP service, because they never see its clients' addresses. An API client sends its
+//! password with every request, and so uses [`Attempts::begin`], which recognizes a repetition. A person signs in once, and so
+//! uses [`Attempts::begin_sign_in`], which counts everything.
 
 use std::collections::BTreeMap;
+use std::hash::{BuildHasher, RandomState};
 use std::net::{IpAddr, Ipv6Addr};
 use std::time::{Duration, Instant};
 
@@ -38,6 +44,8 @@ pub enum Status {
 pub struct Attempts {
     successes: BTreeMap<(IpAddr, Fingerprint), (Fingerprint, Instant)>,
     windows: BTreeMap<IpAddr, Window>,
+    sign_ins: u128,
+    user_hasher: RandomState,
 }
 
 struct Window {
@@ -74,21 +82,33 @@ impl Attempts {
         Status::Unverified
     }
 
+    /// Counts an attempt that is unlike any other, or returns `None` if it is blocked. [`Attempts::withdraw`] reports its success.
+    pub fn begin_sign_in(&mut self, address: IpAddr, user: &str, now: Instant) -> Option<Attempt> {
+        self.sign_ins += 1;
+        let [user, secret] = [self.user_hasher.hash_one(user).into(), self.sign_ins].map(u128::to_be_bytes);
+        Some(Attempt { address, user, secret }).filter(|attempt| self.begin(*attempt, now) == Status::Unverified)
+    }
+
     pub fn fail(&mut self, attempt: Attempt) {
         let failures = self.windows.get_mut(&network(attempt.address)).into_iter().flat_map(|it| &mut it.failures);
         failures.filter(|(known, _)| *known == attempt).for_each(|(_, is_verified)| *is_verified = true);
     }
 
-    /// Takes back this attempt only: the owner of an account must not reset the count of guesses at it. Returns whether the
-    /// success is news.
-    pub fn succeed(&mut self, attempt: Attempt, now: Instant) -> bool {
-        let (network, key) = (network(attempt.address), (attempt.address, attempt.user));
+    /// Takes back this attempt only: the owner of an account must not reset the count of guesses at it.
+    pub fn withdraw(&mut self, attempt: Attempt) {
+        let network = network(attempt.address);
         if let Some(window) = self.windows.get_mut(&network) {
             window.failures.retain(|(known, _)| *known != attempt);
             if window.failures.is_empty() {
                 self.windows.remove(&network);
             }
         }
+    }
+
+    /// Withdraws the attempt, and remembers its success. Returns whether that is news.
+    pub fn succeed(&mut self, attempt: Attempt, now: Instant) -> bool {
+        self.withdraw(attempt);
+        let key = (attempt.address, attempt.user);
         let is_kept = |at: Instant| now.duration_since(at) < SUCCESS_KEPT;
         match self.successes.get(&key) {
             Some((secret, at)) if *secret == attempt.secret && is_kept(*at) => return false,
@@ -120,6 +140,20 @@ mod tests {
 
     fn attempt(address: &str, user: u8, secret: u8) -> Attempt {
         Attempt { address: address.parse().expect("an address"), user: [user; 16], secret: [secret; 16] }
+    }
+
+    #[test]
+    fn ten_failed_sign_ins_block_a_user_at_an_address_until_the_window_ends() {
+        let (mut attempts, now) = (Attempts::default(), Instant::now());
+        let [one, neighbour, other] =
+            ["2001:db8::1", "2001:db8::2", "192.0.2.1"].map(|text| text.parse().expect("an address"));
+        let begun = [(); USER_FAILURES_MAX].map(|()| attempts.begin_sign_in(one, "a", now).expect("it is allowed"));
+        attempts.withdraw(begun[0]);
+        let allowed = [one, one, neighbour, other].map(|peer| attempts.begin_sign_in(peer, "a", now).is_some());
+        assert_eq!(allowed, [true, false, false, true]);
+        let others = (0..1000).filter_map(|user| attempts.begin_sign_in(one, &user.to_string(), now));
+        assert_eq!(others.count(), ADDRESS_FAILURES_MAX - USER_FAILURES_MAX);
+        assert!(attempts.begin_sign_in(one, "a", now + WINDOW).is_some());
     }
 
     #[test]
