@@ -46,6 +46,9 @@ mod connector;
 mod consumer;
 mod driver;
 mod error;
+#[cfg(feature = "oauth")]
+#[doc(hidden)]
+pub mod http;
 mod io_thread;
 mod options;
 mod panics;
@@ -106,10 +109,10 @@ pub use telemetry::{propagation::trace_context, spans::start_process_span};
 #[cfg(feature = "tls")]
 #[doc(hidden)]
 pub mod stores {
+    #[cfg(feature = "oauth")]
+    pub use crate::http::download as get;
     pub use crate::security::Secret;
     pub use crate::security::certificate::Certificate;
-    #[cfg(feature = "oauth")]
-    pub use crate::security::download::get;
     pub use crate::security::jaas::Jaas;
     pub use crate::security::key_store::Identity;
     pub use crate::security::ssl_options::{Kind, Options, Store, versions};

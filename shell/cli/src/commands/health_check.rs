@@ -9,15 +9,17 @@ use super::serve::{manifest_variable, read_config};
 use base64ct::{Base64, Encoding};
 use clap::Args;
 use server::config::{Address, Config, Options, http_password};
-use std::io::{self, Read, Write};
+use std::io;
 use std::net::{IpAddr, TcpStream};
 use std::path::PathBuf;
 use std::time::Duration;
 use terminal::error::CliError;
+use vltava_client::http::{Get, Response};
 use vltava_client::stores::Secret;
 
 const TIMEOUT: Duration = Duration::from_secs(4);
-const PAGE_BYTES_MAX: u64 = 1 << 20;
+/// Enough for `/metrics`.
+const PAGE_BYTES_MAX: usize = 64 << 20;
 /// Longer than `/health/can-stop` takes. The kubelet applies each probe's own timeout.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(20);
 
@@ -68,35 +70,31 @@ fn check_secured(config: &Config) -> io::Result<()> {
     require_success(&get(&local(&http.address), "/health", None, TIMEOUT)?, "/health")
 }
 
-fn require_success(response: &str, path: &str) -> io::Result<()> {
-    match response.split(' ').nth(1) {
-        Some("200") => Ok(()),
-        _ => Err(io::Error::other(format!(
-            "{path} responded with {}",
-            response.lines().next().unwrap_or("nothing").escape_debug()
-        ))),
-    }
+fn require_success(response: &Response, path: &str) -> io::Result<()> {
+    let status = response.status();
+    if status == 200 { Ok(()) } else { Err(io::Error::other(format!("{path} responded with {status}"))) }
 }
 
 /// The listeners serve requests before the manifest is applied, so only `/health` shows that.
 fn check_manifest(config: &Config) -> io::Result<()> {
     let http = config.http.as_ref().filter(|http| http.tls.is_none());
     let http = http.ok_or_else(|| io::Error::other("with VLTAVA_APPLY, this check needs /health without TLS"))?;
-    let page = get(&local(&http.address), "/health", http.password.as_ref(), TIMEOUT)?;
+    let response = get(&local(&http.address), "/health", http.password.as_ref(), TIMEOUT)?;
+    let page = String::from_utf8_lossy(response.body());
     match page.lines().find(|line| line.starts_with(services::MANIFEST_PENDING)) {
-        None if page.split(' ').nth(1) == Some("200") || page.contains("alive, and not ready") => Ok(()),
+        None if response.status() == 200 || page.contains("alive, and not ready") => Ok(()),
         line => Err(io::Error::other(line.unwrap_or("unexpected response from /health"))),
     }
 }
 
-/// The whole response, with its status line.
-fn get(address: &str, path: &str, password: Option<&Secret>, timeout: Duration) -> io::Result<String> {
-    let credentials = password.map(|it| Base64::encode_string(format!(":{}", it.0).as_bytes()));
-    let header = credentials.map(|it| format!("Authorization: Basic {it}\r\n")).unwrap_or_default();
-    let mut stream = TcpStream::connect(address)?;
-    stream.set_read_timeout(Some(timeout))?;
-    stream.write_all(format!("GET {path} HTTP/1.0\r\n{header}\r\n").as_bytes())?;
-    io::read_to_string(stream.take(PAGE_BYTES_MAX))
+fn get(address: &str, path: &str, password: Option<&Secret>, timeout: Duration) -> io::Result<Response> {
+    // Anything else would become part of the host name.
+    if !path.starts_with('/') {
+        return Err(io::Error::other("the path must start with /"));
+    }
+    let basic = password.map(|it| format!("Basic {}", Base64::encode_string(format!(":{}", it.0).as_bytes())));
+    let url = &format!("http://{address}{path}");
+    Get { url, tls: None, authorization: basic.as_deref(), bytes_max: PAGE_BYTES_MAX, timeout }.send_blocking()
 }
 
 fn not_ready(cause: impl std::fmt::Display) -> CliError {

@@ -3,12 +3,8 @@
 use super::tls::Tls;
 use super::{Backoff, Secret};
 use crate::connector::Dialer;
+use crate::http::{Connection, Request, Url, token_request};
 use base64ct::{Base64, Encoding};
-use bytes::Bytes;
-use http_body_util::{BodyExt, Full, Limited};
-use hyper::header::{ACCEPT, AUTHORIZATION, CONTENT_TYPE, HOST};
-use hyper::{Request, Uri};
-use hyper_util::rt::TokioIo;
 use serde_json::Value;
 use std::io::{Error, ErrorKind, Result};
 use std::sync::Arc;
@@ -21,14 +17,10 @@ const RESPONSE_BYTES_MAX: usize = 1 << 20;
 
 /// `sasl.oauthbearer.token.endpoint.url`
 pub struct Endpoint {
-    url: String,
-    host: String,
-    port: u16,
-    authority: String,
-    path: String,
-    /// The value of the Authorization header.
-    authorization: Secret,
-    body: String,
+    /// The URL as it was given.
+    name: String,
+    url: Url,
+    request: Request,
     dialer: Dialer,
     backoff: Backoff,
     cached: Mutex<Option<CachedToken>>,
@@ -53,38 +45,17 @@ impl Endpoint {
     ) -> std::result::Result<Endpoint, String> {
         const NAME: &str = "sasl.oauthbearer.token.endpoint.url";
         let invalid = || format!("{NAME}={url}: expected https://HOST:PORT/PATH or file:///PATH");
-        let uri: Uri = url.parse().map_err(|_| invalid())?;
-        let tls = match uri.scheme_str() {
-            Some("https") => Some(tls.ok_or_else(invalid)?),
-            Some("http") => None,
-            _ => return Err(invalid()),
-        };
-        let (host, authority) = (uri.host().ok_or_else(invalid)?, uri.authority().ok_or_else(invalid)?.to_string());
+        let (name, (url, _)) = (url.to_owned(), Url::parse(url).ok_or_else(invalid)?);
+        let tls = url.is_tls.then(|| tls.ok_or_else(invalid)).transpose()?;
         if id.is_empty() || secret.0.is_empty() {
             let names =
                 "sasl.oauthbearer.client.credentials.client.id and sasl.oauthbearer.client.credentials.client.secret";
             return Err(format!("{NAME} requires {names}: set them"));
         }
-        let mut body = "grant_type=client_credentials".to_owned();
-        if !scope.is_empty() {
-            body.push_str("&scope=");
-            body.extend(scope.bytes().map(|byte| match byte {
-                b'a'..=b'z' | b'A'..=b'Z' | b'0'..=b'9' | b'-' | b'.' | b'_' | b'~' => char::from(byte).to_string(),
-                other => format!("%{other:02X}"),
-            }));
-        }
-        Ok(Endpoint {
-            url: url.to_owned(),
-            host: host.trim_matches(['[', ']']).to_owned(),
-            port: uri.port_u16().unwrap_or(if tls.is_some() { 443 } else { 80 }),
-            authority,
-            path: uri.path_and_query().map_or("/", |path| path.as_str()).to_owned(),
-            authorization: Secret(format!("Basic {}", Base64::encode_string(format!("{id}:{}", secret.0).as_bytes()))),
-            body,
-            dialer: Dialer { tls, ..Dialer::default() },
-            backoff,
-            cached: Mutex::default(),
-        })
+        let client = format!("Basic {}", Base64::encode_string(format!("{id}:{}", secret.0).as_bytes()));
+        let request = token_request(&url, client.as_bytes(), &scope).map_err(|_| invalid())?;
+        let dialer = Dialer { tls, ..Dialer::default() };
+        Ok(Endpoint { name, url, request, dialer, backoff, cached: Mutex::default() })
     }
 
     /// The cached token, or a new one. Concurrent callers share one request.
@@ -95,7 +66,7 @@ impl Endpoint {
         }
         let requested_at = Instant::now();
         let describe =
-            |error: Error| Error::new(error.kind(), format!("failed to get a token from {}: {error}", self.url));
+            |error: Error| Error::new(error.kind(), format!("failed to get a token from {}: {error}", self.name));
         let response = match (self.fetch_with_retries().await, cached.as_ref()) {
             (Err(_), Some(last)) if Instant::now() < last.good_until => return Ok(last.token.clone()),
             (response, _) => response.map_err(describe)?,
@@ -123,7 +94,7 @@ impl Endpoint {
             let left = give_up.saturating_duration_since(Instant::now()).min(wait);
             match response {
                 Err(error) if error.kind() != ErrorKind::PermissionDenied && !left.is_zero() => {
-                    tracing::warn!("failed to get a token from {}, retrying: {error}", self.url);
+                    tracing::warn!("failed to get a token from {}, retrying: {error}", self.name);
                 }
                 response => return response,
             }
@@ -133,25 +104,9 @@ impl Endpoint {
     }
 
     async fn fetch(&self) -> Result<Value> {
-        let stream = self.dialer.dial(&self.host, self.port).await?;
-        let (mut sender, connection) =
-            hyper::client::conn::http1::handshake(TokioIo::new(stream)).await.map_err(Error::other)?;
-        let request = Request::post(&self.path)
-            .header(HOST, &self.authority)
-            .header(AUTHORIZATION, &self.authorization.0)
-            .header(CONTENT_TYPE, "application/x-www-form-urlencoded")
-            .header(ACCEPT, "application/json")
-            .body(Full::new(Bytes::from(self.body.clone())))
-            .map_err(Error::other)?;
-        let exchange = async move {
-            let response = sender.send_request(request).await.map_err(Error::other)?;
-            let status = response.status();
-            let body = Limited::new(response.into_body(), RESPONSE_BYTES_MAX).collect().await.map_err(Error::other)?;
-            Ok::<_, Error>((status, body.to_bytes()))
-        };
-        // The connection future ends when the sender is dropped.
-        let (_, exchange) = tokio::join!(connection, exchange);
-        let (status, body) = exchange?;
+        let mut connection = Connection::open(&self.url, &self.dialer).await?;
+        let response = connection.send(self.request.clone(), RESPONSE_BYTES_MAX).await?;
+        let (status, body) = (response.status(), response.into_body());
         if !status.is_success() {
             // Timeouts, rate limits and server errors are transient.
             let is_retriable = matches!(status.as_u16(), 408 | 425 | 429) || !status.is_client_error();

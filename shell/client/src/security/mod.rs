@@ -3,8 +3,6 @@
 #[cfg(feature = "tls")]
 pub mod certificate;
 mod credentials;
-#[cfg(all(feature = "oauth", feature = "tls"))]
-pub mod download;
 #[cfg(feature = "oauth")]
 mod endpoint;
 mod isolated_supplier;

@@ -1,12 +1,11 @@
 //! The credentials for a registry: its own from Confluent's client properties, or the cluster's from `sasl.*`.
 
-use super::client::percent_encoded;
-use super::settings::{Properties, Url};
-use super::transport::Request;
+use super::settings::{Properties, Url, parse_url};
 use base64ct::{Base64, Encoding};
-use hyper::header::{ACCEPT, AUTHORIZATION, CONTENT_TYPE, HeaderValue};
+use hyper::header::HeaderValue;
 use std::collections::BTreeMap;
 use std::io::Read;
+use vltava_client::http::{Request, token_request};
 use vltava_client::sources::{JaasFile, SystemProperties};
 use vltava_client::stores::Jaas;
 
@@ -28,8 +27,7 @@ pub struct Grant {
     pub url: Url,
     /// The endpoint is the cluster's, and so is verified with its trust store.
     pub is_inherited: bool,
-    client: HeaderValue,
-    scope: String,
+    pub request: Box<Request>,
 }
 
 impl Authorization {
@@ -92,18 +90,10 @@ impl Authorization {
 
 impl Grant {
     fn new(url: &str, client: &str, scope: &str, is_inherited: bool) -> Result<Grant, String> {
-        let (url, client) = (Url::parse(url)?.0, header("Basic", client)?);
-        Ok(Grant { url, is_inherited, client, scope: scope.to_owned() })
-    }
-
-    pub fn request(&self) -> Result<Request, String> {
-        let scope =
-            if self.scope.is_empty() { String::new() } else { format!("&scope={}", percent_encoded(&self.scope)) };
-        let request = hyper::Request::post(&self.url.target)
-            .header(AUTHORIZATION, &self.client)
-            .header(CONTENT_TYPE, "application/x-www-form-urlencoded")
-            .header(ACCEPT, "application/json");
-        request.body(format!("grant_type=client_credentials{scope}").into()).map_err(|error| error.to_string())
+        let (url, _) = parse_url(url)?;
+        let request =
+            token_request(&url, header("Basic", client)?.as_bytes(), scope).map_err(|error| error.to_string())?;
+        Ok(Grant { url, is_inherited, request: Box::new(request) })
     }
 }
 

@@ -255,7 +255,7 @@ fn segment(subject: &str) -> Result<String, Error> {
     }
 }
 
-pub(super) fn percent_encoded(text: &str) -> String {
+fn percent_encoded(text: &str) -> String {
     utf8_percent_encode(text, RESERVED).to_string()
 }
 

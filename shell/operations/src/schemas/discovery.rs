@@ -4,7 +4,7 @@ use super::authorization::Authorization;
 use super::client::RegistryClient;
 use super::error::Error;
 use super::http::HttpTransport;
-use super::settings::{Properties, Settings, Url};
+use super::settings::{Properties, Settings, Url, parse_url};
 use crate::error::OperationError;
 use std::net::IpAddr;
 use std::time::Duration;
@@ -140,7 +140,7 @@ fn is_loopback(host: &str) -> bool {
 fn url(host: &str, port: u16, is_tls: bool) -> Option<Url> {
     let scheme = if is_tls { "https" } else { "http" };
     let host = if host.contains(':') { format!("[{host}]") } else { host.to_owned() };
-    Url::parse(&format!("{scheme}://{host}:{port}")).ok().map(|(url, _)| url)
+    parse_url(&format!("{scheme}://{host}:{port}")).ok().map(|(url, _)| url)
 }
 
 /// Also returns whether the cluster's password is withheld: unlike SCRAM, HTTP would show it to the network.

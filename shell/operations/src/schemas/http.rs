@@ -5,18 +5,15 @@ use super::settings::{Settings, Url};
 use super::tls::Tls;
 use super::transport::{LocalFuture, Request, Response, Transport};
 use crate::text::size;
-use http_body_util::{BodyExt, Full, LengthLimitError, Limited};
 use hyper::Method;
-use hyper::client::conn::http1::{SendRequest, handshake};
-use hyper::header::{AUTHORIZATION, HOST, HeaderValue};
-use hyper_util::rt::TokioIo;
+use hyper::header::{AUTHORIZATION, HeaderValue};
 use serde_json::Value;
 use std::cell::{Cell, RefCell};
+use std::io::ErrorKind;
 use std::time::Duration;
-use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
 use tokio::time::{Instant, sleep, timeout};
-use vltava_client::Bytes;
+use vltava_client::http::Connection;
 
 /// Enough for the names of several hundred thousand subjects.
 const RESPONSE_BYTES_MAX: usize = 32 << 20;
@@ -24,8 +21,6 @@ const RESPONSE_BYTES_MAX: usize = 32 << 20;
 const BACKOFFS: [Duration; 3] = [Duration::from_millis(100), Duration::from_millis(400), Duration::from_millis(1000)];
 /// An older connection may have been dropped silently, by a firewall.
 const IDLE_MAX: Duration = Duration::from_secs(10);
-
-type Connection = SendRequest<Full<Bytes>>;
 
 pub struct HttpTransport {
     settings: Settings,
@@ -124,32 +119,27 @@ impl HttpTransport {
             let stream = TcpStream::connect((url.host.as_str(), url.port)).await.map_err(|error| error.to_string())?;
             // Nagle's algorithm would only delay small requests, so a failure is ignored.
             let _ = stream.set_nodelay(true);
-            match tls.filter(|_| url.is_tls) {
-                Some(tls) => start(tls.wrap(&url.host, stream).await?).await,
-                None => start(stream).await,
-            }
+            let connection = match tls.filter(|_| url.is_tls) {
+                Some(tls) => Connection::over(url, tls.wrap(&url.host, stream).await?).await,
+                None => Connection::over(url, stream).await,
+            };
+            connection.map_err(|error| error.to_string())
         };
         let limit = self.settings.connect_timeout;
         timeout(limit, connecting).await.map_err(|_| format!("no connection within {} ms", limit.as_millis()))?
     }
 
-    async fn exchange(&self, connection: &mut Connection, url: &Url, mut request: Request) -> Result<Response, String> {
-        request.headers_mut().insert(HOST, HeaderValue::from_str(&url.authority).map_err(|_| "invalid host")?);
-        let exchanging = async {
-            connection.ready().await.map_err(|error| describe(&error, url))?;
-            let response =
-                connection.send_request(request.map(Full::new)).await.map_err(|error| describe(&error, url))?;
-            let (head, body) = response.into_parts();
-            let body = Limited::new(body, RESPONSE_BYTES_MAX).collect().await.map_err(|error| match error
-                .is::<LengthLimitError>(
-            ) {
-                true => format!("the response is larger than {}", size(RESPONSE_BYTES_MAX as u64)),
-                false => error.to_string(),
-            })?;
-            Ok(Response::from_parts(head, body.to_bytes()))
-        };
+    async fn exchange(&self, connection: &mut Connection, url: &Url, request: Request) -> Result<Response, String> {
         let limit = self.settings.read_timeout;
-        timeout(limit, exchanging).await.map_err(|_| format!("no response within {} ms", limit.as_millis()))?
+        let response = timeout(limit, connection.send(request, RESPONSE_BYTES_MAX)).await;
+        let response = response.map_err(|_| format!("no response within {} ms", limit.as_millis()))?;
+        response.map_err(|error| match error.kind() {
+            ErrorKind::FileTooLarge => format!("the response is larger than {}", size(RESPONSE_BYTES_MAX as u64)),
+            ErrorKind::InvalidData if !url.is_tls => {
+                format!("{error}: check the port, and use https:// if the registry uses TLS")
+            }
+            _ => error.to_string(),
+        })
     }
 
     async fn authorization(&self) -> Result<Option<HeaderValue>, String> {
@@ -172,7 +162,7 @@ impl HttpTransport {
     async fn fetch_token(&self, grant: &Grant) -> Result<(HeaderValue, Instant), String> {
         let requested_at = Instant::now();
         let mut connection = self.connect(&grant.url, self.settings.token_tls.as_ref()).await?;
-        let response = self.exchange(&mut connection, &grant.url, grant.request()?).await?;
+        let response = self.exchange(&mut connection, &grant.url, (*grant.request).clone()).await?;
         if !response.status().is_success() {
             return Err(format!("HTTP {}", response.status()));
         }
@@ -184,19 +174,6 @@ impl HttpTransport {
     }
 }
 
-async fn start(stream: impl AsyncRead + AsyncWrite + Send + Unpin + 'static) -> Result<Connection, String> {
-    let (connection, driver) = handshake(TokioIo::new(stream)).await.map_err(|error| error.to_string())?;
-    // It ends when the connection is dropped, and its errors reach the request.
-    tokio::spawn(driver);
-    Ok(connection)
-}
-
 fn is_temporary(response: &Response) -> bool {
     matches!(response.status().as_u16(), 408 | 429 | 500 | 502..=504)
-}
-
-fn describe(error: &hyper::Error, url: &Url) -> String {
-    let cause = std::error::Error::source(error).map(|cause| format!(" ({cause})")).unwrap_or_default();
-    let hint = if url.is_tls { "" } else { ": check the port, and use https:// if the registry uses TLS" };
-    format!("{error}{cause}{hint}")
 }

@@ -3,11 +3,11 @@
 use super::authorization::Authorization;
 use super::tls::{self, Tls};
 use crate::error::nearest;
-use hyper::Uri;
 use hyper::header::{HeaderMap, HeaderName, HeaderValue};
 use percent_encoding::percent_decode_str;
 use std::fmt;
 use std::time::Duration;
+pub(super) use vltava_client::http::Url;
 use vltava_client::sources::is_setting_name;
 
 pub const URL_PROPERTY: &str = "schema.registry.url";
@@ -51,17 +51,6 @@ pub struct Settings {
     pub(super) read_timeout: Duration,
 }
 
-/// A URL without its credentials.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Url {
-    pub is_tls: bool,
-    pub host: String,
-    pub port: u16,
-    pub authority: String,
-    /// The path and query.
-    pub target: String,
-}
-
 /// Client properties, of which the last with a name counts.
 #[derive(Clone, Copy)]
 pub(super) struct Properties<'a>(pub &'a [(String, String)]);
@@ -78,7 +67,7 @@ impl Settings {
         let properties = Properties(properties);
         let Some(urls) = urls.or(properties.non_empty(URL_PROPERTY)) else { return Ok(None) };
         let parsed: Result<Vec<_>, _> =
-            urls.split(',').map(str::trim).filter(|url| !url.is_empty()).map(Url::parse).collect();
+            urls.split(',').map(str::trim).filter(|url| !url.is_empty()).map(parse_url).collect();
         let parsed = parsed.map_err(|why| format!("invalid schema registry URL: {why}"))?;
         let (urls, user_infos): (Vec<Url>, Vec<Option<String>>) = parsed.into_iter().unzip();
         if urls.is_empty() || urls.iter().any(|url| url.target.contains('?')) {
@@ -142,45 +131,12 @@ impl fmt::Debug for Settings {
     }
 }
 
-impl Url {
-    /// Also returns its `USER:PASSWORD`. An error does not quote the text, which may have a password.
-    pub fn parse(text: &str) -> Result<(Url, Option<String>), String> {
-        let invalid = || "expected http[s]://HOST[:PORT][/PATH], with any password percent-encoded".to_owned();
-        let uri: Uri = text.parse().map_err(|_| invalid())?;
-        let (is_tls, default_port) = match uri.scheme_str().map(str::to_ascii_lowercase).as_deref() {
-            Some("https") => (true, 443),
-            Some("http") => (false, 80),
-            Some(_) | None => return Err(invalid()),
-        };
-        let whole = uri.authority().ok_or_else(invalid)?.as_str();
-        let (user_info, authority) = whole.rsplit_once('@').map_or((None, whole), |(user, rest)| (Some(user), rest));
-        let host = uri.host().filter(|host| !host.is_empty()).ok_or_else(invalid)?;
-        let port = if authority == host { default_port } else { uri.port_u16().ok_or_else(invalid)? };
-        let target = uri.path_and_query().map_or("/", |target| target.as_str()).to_owned();
-        // An unencoded `/`, `?` or `#` in a password ends the authority early.
-        if target.contains('@') || text.contains('#') {
-            return Err(invalid());
-        }
-        let url = Url {
-            is_tls,
-            host: host.trim_matches(['[', ']']).to_owned(),
-            port,
-            authority: authority.to_owned(),
-            target,
-        };
-        Ok((url, user_info.map(|user_info| percent_decode_str(user_info).decode_utf8_lossy().into_owned())))
-    }
-
-    /// What precedes the paths of the API.
-    pub fn prefix(&self) -> &str {
-        self.target.split('?').next().unwrap_or_default().trim_end_matches('/')
-    }
-}
-
-impl fmt::Display for Url {
-    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(formatter, "{}://{}{}", if self.is_tls { "https" } else { "http" }, self.authority, self.prefix())
-    }
+/// Also returns its `USER:PASSWORD`. An error does not quote the text, which may have a password.
+pub(super) fn parse_url(text: &str) -> Result<(Url, Option<String>), String> {
+    // An unencoded `/`, `?` or `#` in a password ends the authority early.
+    let parsed = Url::parse(text).filter(|(url, _)| !url.target.contains('@') && !text.contains('#'));
+    let (url, user_info) = parsed.ok_or("expected http[s]://HOST[:PORT][/PATH], with any password percent-encoded")?;
+    Ok((url, user_info.map(|user_info| percent_decode_str(&user_info).decode_utf8_lossy().into_owned())))
 }
 
 impl<'a> Properties<'a> {

@@ -1,16 +1,13 @@
 //! How requests reach a registry.
 
 use std::pin::Pin;
-use vltava_client::Bytes;
+pub use vltava_client::http::{Request, Response};
 
 pub type LocalFuture<'a, T> = Pin<Box<dyn Future<Output = T> + 'a>>;
-/// Its URI has only a path from the root of the API, and a query.
-pub type Request = hyper::Request<Bytes>;
-pub type Response = hyper::Response<Bytes>;
 
 pub trait Transport {
     /// Names the registry in messages, such as by its URL. It has no secret.
     fn name(&self) -> String;
-    /// Returns the response, whatever its status, or why there was none.
+    /// Returns the response, whatever its status, or why there was none. The request's path starts at the root of the API.
     fn send(&self, request: Request) -> LocalFuture<'_, Result<Response, String>>;
 }

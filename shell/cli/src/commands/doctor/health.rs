@@ -1,16 +1,10 @@
 //! Reads a broker's own state over the Kafka protocol, and from `/health` the issues that only it has.
 
-use http_body_util::{BodyExt, Empty, Limited};
-use hyper::body::Bytes;
-use hyper::header::HOST;
-use hyper::{Request, StatusCode};
-use hyper_util::rt::TokioIo;
+use hyper::StatusCode;
 use operations::diagnosis::{Issue, Node};
-use std::error::Error;
 use std::time::Duration;
 use terminal::session::Session;
-use tokio::net::TcpStream;
-use tokio::time::timeout;
+use vltava_client::http::Get;
 use vltava_client::{Broker, Config, Resource};
 
 const SETTING: &str = "vltava.http.listen";
@@ -52,13 +46,14 @@ async fn read_page(
     }
     let (host, port) = health_address(&broker.host, first_port, setting)
         .ok_or_else(|| format!("{SETTING} names no port for /health"))?;
-    match timeout(time_limit, fetch_health(&host, port)).await.unwrap_or_else(|_| Err("timed out".into())) {
-        Ok((StatusCode::UNAUTHORIZED, ..)) => Err("/health requires vltava.http.password".to_owned()),
-        Ok((_, Some(other), _)) if other != broker.node.to_string() => {
-            Err(format!("http://{host}:{port}/health is that of node {other}"))
-        }
-        Ok((status, _, page)) => Ok((status, page)),
-        Err(error) => Err(format!("cannot reach http://{host}:{port}/health ({error})")),
+    let url = format!("http://{}:{port}/health", if host.contains(':') { format!("[{host}]") } else { host });
+    let get = Get { url: &url, tls: None, authorization: None, bytes_max: RESPONSE_BYTES_MAX, timeout: time_limit };
+    let response = get.send().await.map_err(|error| format!("cannot reach {url} ({error})"))?;
+    let responder = response.headers().get(server::NODE_ID_HEADER).and_then(|id| id.to_str().ok());
+    match (response.status(), responder) {
+        (StatusCode::UNAUTHORIZED, _) => Err("/health requires vltava.http.password".to_owned()),
+        (_, Some(other)) if other != broker.node.to_string() => Err(format!("{url} is that of node {other}")),
+        (status, _) => Ok((status, String::from_utf8_lossy(response.body()).into_owned())),
     }
 }
 
@@ -90,23 +85,6 @@ fn health_address(host: &str, port: u16, setting: Option<&str>) -> Option<(Strin
         }
         None => Some((host.to_owned(), port.checked_add(PORT_STEP)?)),
     }
-}
-
-/// The status, the node that responded if it names itself, and the page.
-async fn fetch_health(
-    host: &str,
-    port: u16,
-) -> Result<(StatusCode, Option<String>, String), Box<dyn Error + Send + Sync>> {
-    let stream = TcpStream::connect((host, port)).await?;
-    let (mut sender, connection) = hyper::client::conn::http1::handshake(TokioIo::new(stream)).await?;
-    let driver = tokio::spawn(connection);
-    let request = Request::get("/health").header(HOST, format!("{host}:{port}")).body(Empty::<Bytes>::new())?;
-    let response = sender.send_request(request).await?;
-    let status = response.status();
-    let node = response.headers().get(server::NODE_ID_HEADER).and_then(|id| id.to_str().ok()).map(str::to_owned);
-    let body = Limited::new(response.into_body(), RESPONSE_BYTES_MAX).collect().await?.to_bytes();
-    driver.abort();
-    Ok((status, node, String::from_utf8_lossy(&body).into_owned()))
 }
 
 /// The lines `kind: text` that are not `known`. Older releases do not escape the page, so a line may be part of an id.
