@@ -145,6 +145,7 @@ pub struct Cluster {
     transaction_version: (i64, i16),
     /// When to connect to another broker in parallel with those that have not responded.
     next_connect_at: Instant,
+    was_reauthentication_rejected: bool,
 }
 
 impl Cluster {
@@ -178,6 +179,7 @@ impl Cluster {
             epoch: 0,
             transaction_version: (-1, 0),
             next_connect_at: Instant(0),
+            was_reauthentication_rejected: false,
         }
     }
 
@@ -677,11 +679,20 @@ impl Cluster {
         }
     }
 
+    /// Whether the last connection to fail did so in a reauthentication that a new connection may pass.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn was_reauthentication_rejected(&self) -> bool {
+        self.was_reauthentication_rejected
+    }
+
     /// Closes a broken connection.
     fn drop_link(&mut self, now: Instant, id: LinkId, broken: Broken) {
         let is_denied = broken.failure == Failure::Denied;
         self.transmits.push_back(Transmit::Close { link: id, why: Some(broken.why), is_denied });
+        let was_reauthenticating = self.links.get(&id).is_some_and(|(_, link)| link.is_reauthenticating());
         self.lose_link(now, id, broken.failure);
+        self.was_reauthentication_rejected = was_reauthenticating && broken.failure == Failure::Disconnected;
     }
 
     /// When an idle connection is to be closed.
@@ -693,6 +704,7 @@ impl Cluster {
     fn lose_link(&mut self, now: Instant, id: LinkId, failure: Failure) {
         let Some((peer, link)) = self.links.remove(&id) else { return };
         self.stats.at(link.stats_index).disconnects += 1;
+        self.was_reauthentication_rejected = false;
         link.close(failure, &mut self.results);
         // The next connection attempt need not wait for the rest of this one's delay.
         self.next_connect_at = now;

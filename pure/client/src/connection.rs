@@ -98,6 +98,10 @@ pub struct Connection {
     pub transaction_version: (i64, i16),
 }
 
+/// Part of every problem that suggests missing TLS or SASL settings. The client's released error type holds only the text of a
+/// problem, so this is how its callers recognize one.
+pub const LISTENER_REQUIRES: &str = "the listener requires";
+
 /// A failure that requires closing the connection.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Broken {
@@ -240,7 +244,7 @@ impl Connection {
     ) -> Result<(), Broken> {
         // A TLS alert would be read as the length of a response that never arrives.
         if matches!(self.phase, Phase::Negotiating(_)) && matches!(bytes[..], [0x15 | 0x16, 3, ..]) {
-            let why = "the listener requires TLS: set security.protocol to SSL or SASL_SSL".to_owned();
+            let why = format!("{LISTENER_REQUIRES} TLS: set security.protocol to SSL or SASL_SSL");
             return Err(Broken { why, failure: Failure::Disconnected });
         }
         while let Some(frame) = wire::split_message(bytes, FRAME_BYTES_MAX).map_err(|_| invalid_response())? {
@@ -331,6 +335,10 @@ impl Connection {
         }
     }
 
+    pub fn is_reauthenticating(&self) -> bool {
+        self.has_been_ready && matches!(self.phase, Phase::Authenticating(_))
+    }
+
     fn identify(&mut self) {
         self.phase = Phase::Identifying;
         self.authenticate_at = None;
@@ -392,7 +400,7 @@ impl Connection {
             let name = self.sasl.map_or("SASL", SaslMechanism::name);
             let why = format!("the broker rejected this client's {name} credentials: {error}{reason}");
             // Amazon MSK rejects a reauthentication under another session name, but accepts a new connection.
-            let may_reconnect = self.has_been_ready && self.sasl == Some(SaslMechanism::OAuthBearer);
+            let may_reconnect = self.is_reauthenticating() && self.sasl == Some(SaslMechanism::OAuthBearer);
             return Err(if may_reconnect { Broken { why, failure: Failure::Disconnected } } else { denied(why) });
         }
         if let Some(message) = exchange.next(&response.auth_bytes).map_err(denied)? {

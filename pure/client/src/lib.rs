@@ -18,6 +18,8 @@ mod stats;
 pub use admin::Admin;
 pub use cluster::{Call, Cluster, Failure, Options, Target};
 #[doc(hidden)]
+pub use connection::LISTENER_REQUIRES;
+#[doc(hidden)]
 pub use consumer::fetch_session::{FetchTarget, Session as FetchSession};
 pub use consumer::share::{
     AcknowledgeError, AcknowledgeType, Acknowledged, AcknowledgementMode, AcquireMode, ShareConsumer,

@@ -193,6 +193,45 @@ fn failed_reauthentication_fails_the_waiting_requests() {
     world
         .expect(&["close, denied true: the broker rejected this client's PLAIN credentials: Cannot change principals"]);
     world.expect_results(&[(first, Ok(())), (second, Err(Failure::Denied))]);
+    assert!(!world.cluster.was_reauthentication_rejected());
+}
+
+#[test]
+fn a_token_that_is_rejected_in_a_reauthentication_may_be_tried_on_a_new_connection() {
+    let mut world = World::new(SaslMechanism::OAuthBearer);
+    let authenticate = |world: &mut World, error_code| {
+        world.expect(&["identify"]);
+        world
+            .event(Event::Identified(world.link, Credentials::Token { token: "a".to_owned(), extensions: Vec::new() }));
+        world.expect(&["handshake OAUTHBEARER"]);
+        world.respond(&SaslHandshakeResponse::default());
+        world.expect(&["say"]);
+        world.respond(&SaslAuthenticateResponse { error_code, session_lifetime_ms: 10_000, ..Default::default() });
+    };
+    let connect = |world: &mut World| {
+        let call = world.send();
+        world.expect(&["connect"]);
+        world.event(Event::Connected(world.link));
+        world.expect(&["ApiVersions"]);
+        world.versions(&[ApiKey::SaslHandshake, ApiKey::SaslAuthenticate, ApiKey::ListGroups]);
+        call
+    };
+    let first = connect(&mut world);
+    authenticate(&mut world, ErrorCode::NONE);
+    world.expect(&["ListGroups"]);
+    world.respond(&ListGroupsResponse::default());
+    world.now = world.now.plus_ms(9600);
+    let second = world.send();
+    authenticate(&mut world, ErrorCode::SASL_AUTHENTICATION_FAILED);
+    world.expect(&["close, denied false"]);
+    world.expect_results(&[(first, Ok(())), (second, Err(Failure::NotSent))]);
+    assert!(world.cluster.was_reauthentication_rejected());
+
+    world.now = world.now.plus_ms(5000);
+    connect(&mut world);
+    authenticate(&mut world, ErrorCode::SASL_AUTHENTICATION_FAILED);
+    world.expect(&["close, denied true"]);
+    assert!(!world.cluster.was_reauthentication_rejected());
 }
 
 #[test]

@@ -3,7 +3,7 @@
 use crate::connector::{Dialer, Identifying, Stream};
 use crate::security::tls::explain;
 use bytes::{Buf, Bytes, BytesMut};
-use client::Credentials;
+use client::{Credentials, LISTENER_REQUIRES};
 use std::collections::VecDeque;
 use std::io::{Error, ErrorKind, IoSlice, Result};
 use std::pin::{Pin, pin};
@@ -15,7 +15,18 @@ const READ_BYTES: usize = 64 << 10;
 /// The most buffers in one vectored write.
 const SLICES_MAX: usize = 64;
 
-/// A socket event. `is_denied` marks an authentication failure, which a retry would not fix.
+/// The kind of a connection's failure. The public `Error` has only its text.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Cause {
+    /// Authentication failed, which a retry would not fix.
+    Denied,
+    /// The broker rejected a reauthentication, but may accept a new connection.
+    ReauthenticationRejected,
+    ClosedByPeer,
+    #[default]
+    Other,
+}
+
 #[derive(Debug)]
 pub enum SocketEvent {
     Connected,
@@ -24,7 +35,7 @@ pub enum SocketEvent {
     Identified(Credentials),
     Ended {
         why: String,
-        is_denied: bool,
+        cause: Cause,
     },
 }
 
@@ -48,18 +59,18 @@ pub struct Connection {
     /// The pending lookup of credentials.
     pub identifying: Option<Identifying>,
     /// Hints for a connection that the broker closes before its first response, or before its second.
-    hints: Vec<&'static str>,
+    hints: Vec<Option<&'static str>>,
 }
 
 impl Connection {
     pub fn open(host: String, port: u16, dialer: Dialer) -> Connection {
         let address = address(&host, port);
-        let tls = "; if the listener requires TLS, set security.protocol to SSL or SASL_SSL";
-        let sasl = "; if the listener requires SASL, set security.protocol to SASL_SSL or SASL_PLAINTEXT";
+        let tls = "TLS, set security.protocol to SSL or SASL_SSL";
+        let sasl = "SASL, set security.protocol to SASL_SSL or SASL_PLAINTEXT";
         // Used from the end. A broker responds to ApiVersions without SASL authentication, but only after any TLS
         // handshake.
         let hints = [(sasl, dialer.login.is_some()), (tls, dialer.tls.is_some())];
-        let hints = hints.map(|(hint, is_known)| if is_known { "" } else { hint }).to_vec();
+        let hints = hints.map(|(hint, is_known)| (!is_known).then_some(hint)).to_vec();
         let target = host.clone();
         let connecting = async move { dialer.dial(&target, port).await };
         let state = State::Connecting(Box::pin(connecting));
@@ -101,17 +112,17 @@ impl Connection {
     }
 
     fn ended(&mut self, error: Error) -> SocketEvent {
-        let hint = match (&self.state, error.kind()) {
-            (State::Open(_), ErrorKind::UnexpectedEof | ErrorKind::ConnectionReset | ErrorKind::BrokenPipe) => {
-                self.hints.last().copied().unwrap_or_default()
-            }
-            _ => "",
-        };
-        self.state = State::Ended;
         let error = explain(error);
-        // The OS also reports `PermissionDenied`, for errors that a retry may fix.
-        let is_denied = error.kind() == ErrorKind::PermissionDenied && error.raw_os_error().is_none();
-        SocketEvent::Ended { why: format!("{error}{hint}"), is_denied }
+        let cause = match error.kind() {
+            ErrorKind::UnexpectedEof | ErrorKind::ConnectionReset | ErrorKind::BrokenPipe => Cause::ClosedByPeer,
+            // The OS also reports `PermissionDenied`, for errors that a retry may fix.
+            ErrorKind::PermissionDenied if error.raw_os_error().is_none() => Cause::Denied,
+            _ => Cause::Other,
+        };
+        let was_open = matches!(std::mem::replace(&mut self.state, State::Ended), State::Open(_));
+        let hint = self.hints.last().copied().flatten().filter(|_| was_open && cause == Cause::ClosedByPeer);
+        let hint = hint.map(|hint| format!("; if {LISTENER_REQUIRES} {hint}")).unwrap_or_default();
+        SocketEvent::Ended { why: format!("{error}{hint}"), cause }
     }
 
     fn read(&mut self, context: &mut Context<'_>) -> Poll<Result<SocketEvent>> {

@@ -9,7 +9,7 @@
 //! consumer (`consumer::rebalance`), and a waiting send has only a place in a queue (`producer::waiting`).
 
 use crate::clock::Clock;
-use crate::connection::{Connection, SocketEvent};
+use crate::connection::{Cause, Connection, SocketEvent};
 use crate::connector::Dialer;
 use crate::error::Error;
 use crate::io_thread::IoThread;
@@ -95,8 +95,8 @@ struct Inner<E> {
 #[derive(Default)]
 struct LastProblem {
     problem: Option<String>,
-    /// Authentication failed, and no connection has been attempted since.
-    is_denied: bool,
+    /// `Denied` lasts only until the next connection is attempted.
+    cause: Cause,
 }
 
 struct Held<E> {
@@ -210,6 +210,10 @@ impl<E: Engine> Owner<E> {
         self.0.last_problem.lock().unwrap_or_else(PoisonError::into_inner).problem.clone()
     }
 
+    pub fn last_cause(&self) -> Cause {
+        self.0.last_problem.lock().unwrap_or_else(PoisonError::into_inner).cause
+    }
+
     /// Fails if authentication has failed, so that waiting for a broker is pointless.
     ///
     /// # Errors
@@ -217,7 +221,7 @@ impl<E: Engine> Owner<E> {
     /// [`Error::Authentication`]
     pub fn admitted(&self) -> Result<(), Error> {
         let last_problem = self.0.last_problem.lock().unwrap_or_else(PoisonError::into_inner);
-        let denied = last_problem.problem.clone().filter(|_| last_problem.is_denied);
+        let denied = last_problem.problem.clone().filter(|_| last_problem.cause == Cause::Denied);
         denied.map_or(Ok(()), |problem| Err(Error::Authentication(problem)))
     }
 
@@ -375,31 +379,34 @@ impl<E: Engine> Driver<E> {
             }
             SocketEvent::Received => engine.handle(now, Event::Received(id, &mut link.inbox)),
             SocketEvent::Identified(credentials) => engine.handle(now, Event::Identified(id, credentials)),
-            SocketEvent::Ended { why, is_denied } => {
+            SocketEvent::Ended { why, cause } => {
                 let address = std::mem::take(&mut link.address);
                 self.links.remove(&id);
-                self.on_problem(engine, address, &why, is_denied);
-                engine.handle(now, if is_denied { Event::Denied(id) } else { Event::Closed(id) });
+                self.on_problem(engine, address, &why, cause);
+                engine.handle(now, if cause == Cause::Denied { Event::Denied(id) } else { Event::Closed(id) });
             }
         }
     }
 
-    fn on_problem(&mut self, engine: &mut E, address: String, why: &str, is_denied: bool) {
+    fn on_problem(&mut self, engine: &mut E, address: String, why: &str, cause: Cause) {
         let problem = format!("{address}: {why}");
         self.unlogged.push((address, Err(why.to_owned())));
-        if is_denied {
+        if cause == Cause::Denied {
             engine.denied(&problem)
         } else {
             engine.on_problem(&problem)
         }
         let problem = Some(problem);
-        *self.inner.last_problem.lock().unwrap_or_else(PoisonError::into_inner) = LastProblem { problem, is_denied };
+        *self.inner.last_problem.lock().unwrap_or_else(PoisonError::into_inner) = LastProblem { problem, cause };
     }
 
     fn transmit(&mut self, engine: &mut E, transmit: Transmit) {
         match transmit {
             Transmit::Connect { link, host, port } => {
-                self.inner.last_problem.lock().unwrap_or_else(PoisonError::into_inner).is_denied = false;
+                let mut last = self.inner.last_problem.lock().unwrap_or_else(PoisonError::into_inner);
+                if last.cause == Cause::Denied {
+                    last.cause = Cause::Other;
+                }
                 self.links.insert(link, Connection::open(host, port, self.dialer.clone()));
             }
             Transmit::Send { link, bytes } => {
@@ -414,7 +421,7 @@ impl<E: Engine> Driver<E> {
             }
             Transmit::Close { link, why, is_denied } => {
                 if let (Some(closed), Some(why)) = (self.links.remove(&link), why) {
-                    self.on_problem(engine, closed.address, &why, is_denied);
+                    self.on_problem(engine, closed.address, &why, if is_denied { Cause::Denied } else { Cause::Other });
                 }
             }
         }

@@ -65,8 +65,6 @@ pub use admin::*;
 pub use aliases::*;
 pub use bytes::Bytes;
 pub use client::BrokerStats;
-#[doc(hidden)]
-pub use client::Target;
 pub use client::admin::{
     Acl, AclFilter, AclOperation, AclPattern, AclPermission, AclResource, ActiveProducer, ClusterDescription, Config,
     ConfigChange, ConfigSource, Eligible, Feature, FeatureChange, Features, Group, GroupMember, ListedGroup,
@@ -91,6 +89,10 @@ pub use client::{
     ProducerMetrics, ProducerOptions, ProducerRecord, Reset, Text, Timestamp, TimestampType, Topic, TopicId,
     TopicPartition, TransactionError, Uuid, partition_of_key,
 };
+#[doc(hidden)]
+pub use client::{LISTENER_REQUIRES, Target};
+#[doc(hidden)]
+pub use connection::Cause;
 pub use consumer::{Consumer, ConsumerRecords, PartitionStream, RebalanceFuture, RebalanceListener, RecordStream};
 pub use consumer::{FailedRecord, FailureAction, ProcessError, ProcessOptions};
 pub use error::Error;

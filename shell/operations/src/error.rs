@@ -121,7 +121,7 @@ pub fn is_denial(code: ErrorCode) -> bool {
 /// How to pass TLS and SASL settings, if the client's reason for a closed connection says that they may be missing.
 pub fn security_hint(cause: &str) -> Option<&'static str> {
     let hint = "for a secured cluster, pass the client's settings with --command-config FILE";
-    cause.contains("the listener requires").then_some(hint)
+    cause.contains(vltava_client::LISTENER_REQUIRES).then_some(hint)
 }
 
 /// A suggested fix, for errors whose broker message has none.

@@ -88,6 +88,16 @@ impl Client {
         self.exchange(deadline, target, request, send_uncapped).await
     }
 
+    /// The kind of the last connection failure, whose text is the `problem` of a timeout.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn last_cause(&self) -> crate::Cause {
+        match self.shared.with(|state, _| state.engine.cluster.was_reauthentication_rejected()) {
+            Ok(true) => crate::Cause::ReauthenticationRejected,
+            Ok(false) | Err(_) => self.shared.last_cause(),
+        }
+    }
+
     /// Sends a request, with retries until the timeout. One attempt may take all of it, even beyond `request.timeout.ms`.
     #[doc(hidden)]
     pub async fn call_admin<Q: AdminRequest>(

@@ -40,7 +40,8 @@ impl Tls {
         let name = ServerName::try_from(host.to_owned());
         let name = name.map_err(|_| Error::other("the host name is not a valid TLS server name"))?;
         connector.connect(name, stream).await.map_err(|error| match error.kind() {
-            ErrorKind::UnexpectedEof | ErrorKind::ConnectionReset => Error::other(
+            ErrorKind::UnexpectedEof | ErrorKind::ConnectionReset => Error::new(
+                error.kind(),
                 "the broker closed the connection during the TLS handshake: if the listener does not use TLS, set \
                  security.protocol to PLAINTEXT or SASL_PLAINTEXT",
             ),

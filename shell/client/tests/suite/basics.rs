@@ -131,3 +131,19 @@ fn connect_reports_each_unreachable_server() {
         |address: std::net::SocketAddr| problems.iter().any(|problem| problem.starts_with(&address.to_string()));
     assert!(is_tried(one) && is_tried(other), "{problems:?}");
 }
+
+#[tokio::test]
+async fn a_connection_that_the_peer_closes_has_that_cause() {
+    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.expect("a free port");
+    let servers = listener.local_addr().expect("it is bound").to_string();
+    tokio::spawn(async move { while listener.accept().await.is_ok() {} });
+    for protocol in ["PLAINTEXT", "SSL"] {
+        let config =
+            vltava_client::AdminConfig::from_map([("bootstrap.servers", &*servers), ("security.protocol", protocol)]);
+        let client = Client::lazy(config.expect("it is valid")).expect("it is valid");
+        let request = wire::ListGroupsRequest::default().into();
+        let error = client.call_raw(vltava_client::Target::Any, request, 2000).await.expect_err("no response");
+        assert_eq!(client.last_cause(), vltava_client::Cause::ClosedByPeer, "{error}");
+        assert_eq!(error.to_string().contains(vltava_client::LISTENER_REQUIRES), protocol == "PLAINTEXT", "{error}");
+    }
+}

@@ -6,7 +6,7 @@ use std::cell::RefCell;
 use std::rc::Rc;
 use std::time::{Duration, Instant};
 use vltava_client::batches::DescribeTopics;
-use vltava_client::{AdminConfig, AdminRequest, Client, Error, ErrorCode, Request, Response, Target};
+use vltava_client::{AdminConfig, AdminRequest, Cause, Client, Error, ErrorCode, Request, Response, Target};
 
 /// How long a broker is contacted in plaintext before TLS is tried again.
 const FALLBACK_MAX: Duration = Duration::from_secs(10);
@@ -88,12 +88,11 @@ impl Fallback {
 }
 
 /// Whether the source may have ended a new connection because it gets too many. The request was not sent.
-fn is_turned_away(error: &Error) -> bool {
+fn is_turned_away(error: &Error, cause: Cause) -> bool {
     match error {
+        // MSK has no error code for this.
         Error::Authentication(why) => why.contains("Too many connects"),
-        Error::TimedOut { problem: Some(why) } => {
-            ["closed the connection", "reset by peer", "Broken pipe"].iter().any(|it| why.contains(it))
-        }
+        Error::TimedOut { .. } => cause == Cause::ClosedByPeer,
         _ => false,
     }
 }
@@ -115,9 +114,11 @@ impl Call {
     /// MSK may reject the reauthentication of each connection, and accept a new one. Rejecting that is `Error::Authentication`.
     async fn send_reconnecting(self, client: &Client) -> Result<Response, Error> {
         for _ in 0..RECONNECTS_MAX {
-            match self.clone().send(client).await {
-                Err(Error::TimedOut { problem: Some(why) }) if self.is_early() && why.contains("OAUTHBEARER") => {}
-                Err(error) if is_turned_away(&error) && self.left_ms() > self.timeout_ms / 4 => {
+            let result = self.clone().send(client).await;
+            let cause = client.last_cause();
+            match result {
+                Err(Error::TimedOut { .. }) if self.is_early() && cause == Cause::ReauthenticationRejected => {}
+                Err(error) if is_turned_away(&error, cause) && self.left_ms() > self.timeout_ms / 4 => {
                     tokio::time::sleep(RECONNECT_PAUSE).await;
                 }
                 result => return result,
