@@ -142,6 +142,7 @@ pub mod kerberos {
 /// Configuration sources shared with Vltava's broker and CLI. Not part of this crate's stable API.
 #[doc(hidden)]
 pub mod sources {
+    pub use crate::options::misspelling_of;
     pub use crate::options::properties::{
         Property, entries as parse_properties, is_setting_name, read as read_properties_text,
     };

@@ -40,7 +40,11 @@ pub(crate) struct Group {
 }
 
 pub(crate) fn is_selected(spec: &Spec, id: &str) -> bool {
-    spec.groups.matches(id) && !spec.excluded_groups.matches(id) && !checkpoints::is_group(id)
+    is_selected_by([&spec.groups, &spec.excluded_groups], id)
+}
+
+pub(crate) fn is_selected_by([included, excluded]: [&crate::Patterns; 2], id: &str) -> bool {
+    included.matches(id) && !excluded.matches(id) && !checkpoints::is_group(id)
 }
 
 /// Runs a step for each of many groups, a bounded number at a time.

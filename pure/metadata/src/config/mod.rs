@@ -102,17 +102,19 @@ pub fn foreign(name: &str) -> Option<&'static str> {
 /// The known name with the smallest edit distance, if that is small relative to the length of `name`.
 #[must_use]
 pub fn nearest(kind: ResourceKind, name: &str) -> Option<&'static str> {
-    let close = definitions(kind).filter(|known| known.name.len().abs_diff(name.len()) <= name.len() / 3 + 1);
-    let (edits, nearest) = close.map(|known| (strsim::levenshtein(name, known.name), known.name)).min()?;
-    (edits <= name.len() / 3 + 1).then_some(nearest)
+    closest(kind, name, strsim::levenshtein, name.len() / 3 + 1)
 }
 
 /// The known name that equals `name`, or differs from it by one slip of the keyboard.
 #[must_use]
 pub fn intended(kind: ResourceKind, name: &str) -> Option<&'static str> {
-    definitions(kind)
-        .map(|known| known.name)
-        .find(|known| known.len().abs_diff(name.len()) <= 1 && strsim::osa_distance(name, known) <= 1)
+    closest(kind, name, strsim::osa_distance, 1)
+}
+
+fn closest(kind: ResourceKind, name: &str, edits: fn(&str, &str) -> usize, edits_max: usize) -> Option<&'static str> {
+    let close = definitions(kind).filter(|known| known.name.len().abs_diff(name.len()) <= edits_max);
+    let (edits, closest) = close.map(|known| (edits(name, known.name), known.name)).min()?;
+    (edits <= edits_max).then_some(closest)
 }
 
 #[cfg(test)]

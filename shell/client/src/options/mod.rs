@@ -557,17 +557,25 @@ fn unknown(clients: u8, name: &str, value: &str, more_names: &[&str]) -> String 
         );
     }
     let names = table::TABLE.iter().map(|row| row.name).chain(more_names.iter().copied());
-    let (distance, nearest) =
-        names.map(|known| (strsim::damerau_levenshtein(name, known), known)).min().expect("there are options");
+    let is_misspelled = misspelling_of(name, names.clone()).is_some();
     // A line that continues a secret without a backslash is read as a name.
-    let is_misspelled = distance <= 2;
     if !(is_misspelled || properties::is_setting_name(name) && !value.is_empty()) {
         return "unknown option, not shown because it may be part of a secret; a value that spans lines needs a backslash at each line break".to_owned();
     }
-    if distance > (name.len() / 4).clamp(1, SUGGESTION_EDITS_MAX) {
-        return format!("unknown option {name}: remove it");
+    match nearest(name, names, (name.len() / 4).clamp(1, SUGGESTION_EDITS_MAX)) {
+        Some(nearest) => format!("unknown option {name}: did you mean {nearest}?"),
+        None => format!("unknown option {name}: remove it"),
     }
-    format!("unknown option {name}: did you mean {nearest}?")
+}
+
+/// The one of `known` that was probably meant by `name`.
+pub fn misspelling_of<'a>(name: &str, known: impl Iterator<Item = &'a str>) -> Option<&'a str> {
+    nearest(name, known, 2)
+}
+
+fn nearest<'a>(name: &str, known: impl Iterator<Item = &'a str>, edits_max: usize) -> Option<&'a str> {
+    let (edits, nearest) = known.map(|known| (strsim::damerau_levenshtein(name, known), known)).min()?;
+    (edits <= edits_max).then_some(nearest)
 }
 
 /// Returns the options of the given client types: a bit mask of [`PRODUCER`], [`CONSUMER`], [`SHARE_CONSUMER`] and

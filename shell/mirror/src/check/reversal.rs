@@ -65,10 +65,9 @@ impl Check {
                         .is_some_and(|start| here < *start && theirs.get(name).is_none_or(|it| it.offset <= *start))
                 };
                 // Otherwise the source's group only has the same name.
-                let was_selected =
-                    |[groups, excluded]: &[Patterns; 2]| groups.matches(&group.id) && !excluded.matches(&group.id);
+                let was_selected = |topic: &Text| groups::is_selected_by(diverged[topic].each_ref(), &group.id);
                 positions.retain(|name @ (topic, _), here| {
-                    !copied.contains(topic) || !was_selected(&diverged[topic]) || was_overtaken(name, here.offset)
+                    !copied.contains(topic) || !was_selected(topic) || was_overtaken(name, here.offset)
                 });
             }
             let is_lost = !positions.is_empty() && groups::is_selected(&self.spec, &group.id);

@@ -8,7 +8,7 @@ use operations::schemas::is_registry_property;
 use regex_lite::Regex;
 use std::path::Path;
 use std::sync::LazyLock;
-use vltava_client::sources::{Providers, parse_properties, read_properties_text, resolve_all};
+use vltava_client::sources::{Providers, misspelling_of, parse_properties, read_properties_text, resolve_all};
 use vltava_client::{ADMIN, AdminConfig, NodeId, definitions};
 
 pub const DIRECTORY: &str = "vltava.mirror.sources.dir";
@@ -95,9 +95,10 @@ impl SourceFile {
 fn is_for_brokers(name: &str) -> bool {
     let name = name.to_ascii_lowercase();
     let is_security = |name: &str| SECURITY_PREFIXES.iter().any(|prefix| name.starts_with(prefix));
+    let known = || definitions(ADMIN).map(|known| known.name);
     // Ignoring a misspelled security option could turn TLS off.
-    let matches = |known: &str| known == name || is_security(known) && strsim::damerau_levenshtein(known, &name) <= 2;
-    let is_known = LIBRDKAFKA_OPTIONS.contains(&name.as_str()) || definitions(ADMIN).any(|known| matches(known.name));
+    let is_known = known().chain(LIBRDKAFKA_OPTIONS).any(|known| known == name)
+        || misspelling_of(&name, known().filter(|known| is_security(known))).is_some();
     (is_security(&name) || is_known) && name != "enable.metrics.push"
 }
 

@@ -184,10 +184,8 @@ fn is_security(name: &str) -> bool {
     begins(&["config.providers", "sasl.", "security.", "ssl."]) && !begins(&OF_BROKERS) && !begins(&JVM_TUNING)
 }
 
-/// The property within two edits of `name`.
 fn misspelling_of(name: &str, clients: u8) -> Option<&'static str> {
-    let known = definitions(clients | ADMIN).map(|known| (strsim::damerau_levenshtein(name, known.name), known.name));
-    known.min().filter(|(edits, _)| *edits <= 2).map(|(_, meant)| meant)
+    vltava_client::sources::misspelling_of(name, definitions(clients | ADMIN).map(|known| known.name))
 }
 
 /// Kafka's clients accept `PLAINTEXT://host:9092`, `:9092` and empty entries.
