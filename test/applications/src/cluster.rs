@@ -4,7 +4,7 @@ use crate::Result;
 use crate::options::Options;
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use vltava_process::{DEADLINE, Process, binary, free_address, without_settings};
+use vltava_process::{Process, Serve, binary, free_address};
 
 /// These only shorten the waits for rebalances and for killed members.
 const SETTINGS: [&str; 8] = [
@@ -22,7 +22,7 @@ pub enum Cluster {
     Given,
     Vltava {
         process: Process,
-        command: Box<Command>,
+        serve: Box<Serve>,
         log: PathBuf,
     },
     #[cfg(feature = "kafka")]
@@ -42,23 +42,17 @@ impl Cluster {
             return Ok((Cluster::Kafka(kafka), bootstrap));
         }
         let (bootstrap, log) = (free_address(), directory.join("broker.log"));
-        let mut command = Box::new(Command::new(options.binary.clone().unwrap_or_else(binary)));
-        without_settings(&mut command)
-            .args(["serve", "--listen", &bootstrap, "--data-dir"])
-            .arg(directory.join("data"));
-        command.args(SETTINGS.iter().flat_map(|setting| ["--set", setting]));
-        let mut process = Process::spawn(&mut command, &log)?;
-        process.wait_ready(DEADLINE)?;
-        Ok((Cluster::Vltava { process, command, log }, bootstrap))
+        let serve = Serve::through(Command::new(options.binary.clone().unwrap_or_else(binary)));
+        let mut serve = Box::new(serve.at(&bootstrap, directory.join("data")).set(SETTINGS));
+        Ok((Cluster::Vltava { process: serve.start(&log)?, serve, log }, bootstrap))
     }
 
     pub fn kill_and_restart(&mut self) -> Result {
         match self {
             Cluster::Given => return Err("a given cluster cannot be killed".into()),
-            Cluster::Vltava { process, command, log } => {
+            Cluster::Vltava { process, serve, log } => {
                 process.kill();
-                *process = Process::spawn(command, log)?;
-                process.wait_ready(DEADLINE)?;
+                *process = serve.start(log)?;
             }
             #[cfg(feature = "kafka")]
             Cluster::Kafka(kafka) => {

@@ -1,9 +1,8 @@
 //! The broker under test: a `vltava serve` process in a temporary directory, which can be killed and restarted.
 
 use std::path::{Path, PathBuf};
-use std::thread;
 use std::time::Duration;
-use vltava_process::{Process, free_port, tail, vltava};
+use vltava_process::{Process, Scratch, Serve, free_port, tail};
 
 const START_MAX: Duration = Duration::from_secs(20);
 const STOP_MAX: Duration = Duration::from_secs(10);
@@ -13,7 +12,7 @@ const GIVEN: &str = "VLTAVA_CONFORM_BOOTSTRAP";
 
 pub struct Broker {
     process: Option<Process>,
-    directory: PathBuf,
+    directory: Scratch,
     port: u16,
     settings: Vec<String>,
 }
@@ -23,8 +22,7 @@ impl Broker {
     #[must_use]
     pub fn start(settings: &[&str]) -> Broker {
         let port = free_port();
-        let directory = std::env::temp_dir().join(format!("vltava-conform-{}-{port}", std::process::id()));
-        std::fs::create_dir_all(&directory).expect("the temporary directory is writable");
+        let directory = Scratch::new(std::env::temp_dir(), "vltava-conform");
         let settings = settings.iter().map(|setting| (*setting).to_owned()).collect();
         let mut broker = Broker { process: None, directory, port, settings };
         broker.again();
@@ -39,12 +37,8 @@ impl Broker {
     /// As `again`, with settings that apply only to this run.
     pub fn again_with(&mut self, overrides: &[&str]) {
         assert!(self.process.is_none(), "the broker runs already");
-        let mut command = vltava();
-        command.args(["serve", "--listen", &self.bootstrap(), "--data-dir"]).arg(self.data());
-        for setting in self.settings.iter().map(String::as_str).chain(overrides.iter().copied()) {
-            command.args(["--set", setting]);
-        }
-        let mut process = Process::spawn(&mut command, self.log()).expect("the binary starts");
+        let mut serve = Serve::new().at(&self.bootstrap(), self.data()).set(&self.settings).set(overrides);
+        let mut process = serve.spawn(self.log()).expect("the binary starts");
         process.wait_listening(&self.bootstrap(), START_MAX).expect("the broker starts");
         self.process = Some(process);
     }
@@ -84,17 +78,6 @@ impl Broker {
     #[must_use]
     pub fn log_tail(&self) -> String {
         tail(&std::fs::read_to_string(self.log()).unwrap_or_default())
-    }
-}
-
-impl Drop for Broker {
-    fn drop(&mut self) {
-        self.process = None;
-        if thread::panicking() {
-            eprintln!("the broker's directory is kept: {}", self.directory.display());
-        } else {
-            let _ = std::fs::remove_dir_all(&self.directory);
-        }
     }
 }
 

@@ -14,7 +14,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::thread;
 use std::time::{Duration, Instant};
-use vltava_process::{Process, free_port, stop_all, vltava};
+use vltava_process::{Process, Serve, free_port, stop_all, vltava};
 
 const COUNT: usize = 3;
 const PATH: &str = "/kafka";
@@ -210,9 +210,7 @@ fn go(options: &Options, directory: &Path) -> Result<(), String> {
         must(&["takeover", "--apply", "--in-zookeeper", &file], "To start Vltava");
     }
     let mut nodes = Group::start(directory.join("brokers"), ports, |_, home| {
-        let mut serve = vltava();
-        serve.args(["serve", "--set", "vltava.http.listen=none", "--config"]).arg(home.join("server.properties"));
-        serve
+        Serve::new().config(home.join("server.properties")).set(["vltava.http.listen=none"]).into_command()
     });
     let bootstrap = nodes.addresses();
     nodes.wait_listening();

@@ -10,7 +10,7 @@ use std::process::Command;
 use std::thread;
 use std::time::{Duration, Instant};
 use vltava_client::Client;
-use vltava_process::{Process, free_port, is_listening, poll, signal, vltava};
+use vltava_process::{Process, Serve, free_port, is_listening, poll, signal};
 
 const COUNT: u16 = 3;
 const OPEN_MAX: Duration = Duration::from_secs(30);
@@ -204,19 +204,12 @@ fn command(directory: &Path, id: u16) -> Result<Command, String> {
         java.args(Release::install(KAFKA_VERSION)?.arguments("kafka.Kafka")).arg(config(directory, id));
         return Ok(java);
     }
-    let mut command = vltava();
     if config(directory, id).exists() {
-        command.args(["serve", "--config"]).arg(config(directory, id));
-        return Ok(command);
+        return Ok(Serve::new().config(config(directory, id)).into_command());
     }
-    command.args(["serve", "--node-id", &id.to_string(), "--voters", &voters(directory)]);
-    command.args(["--listen", &format!("127.0.0.1:{}", port(directory, id))]);
-    command.args(["--peer-listen", &format!("127.0.0.1:{}", port(directory, COUNT + id))]);
-    command.arg("--data-dir").arg(directory.join(format!("{id}")));
-    for setting in fs::read_to_string(directory.join("settings")).unwrap_or_default().lines() {
-        command.args(["--set", setting]);
-    }
-    Ok(command)
+    let [listen, peer_listen] = [id, COUNT + id].map(|number| format!("127.0.0.1:{}", port(directory, number)));
+    let serve = Serve::new().at(&listen, directory.join(id.to_string())).voter(id, &peer_listen, &voters(directory));
+    Ok(serve.set(fs::read_to_string(directory.join("settings")).unwrap_or_default().lines()).into_command())
 }
 
 fn spawn(directory: &Path, id: u16) -> Result<(), String> {

@@ -7,7 +7,7 @@ use crate::kafka::Kafka;
 use std::io::{BufRead, BufReader, Write};
 use std::process::Stdio;
 use std::time::{Duration, Instant};
-use vltava_process::{Process, stop_all, vltava};
+use vltava_process::{Process, Serve, stop_all, vltava};
 
 const SECURED: &[&str] =
     &["authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer", "super.users=User:ANONYMOUS"];
@@ -53,7 +53,7 @@ fn settings(kafka: &Kafka, node: usize) -> String {
 fn serve(kafka: &Kafka) -> Vec<Process> {
     let start = |(node, _)| {
         let log = kafka.directory.join(format!("{node}.log"));
-        Process::spawn(vltava().args(["serve", "--config", &settings(kafka, node)]), log).expect("the binary starts")
+        Serve::new().config(settings(kafka, node)).spawn(log).expect("the binary starts")
     };
     let mut nodes: Vec<Process> = kafka.bootstrap.split(',').enumerate().map(start).collect();
     for (node, address) in nodes.iter_mut().zip(kafka.bootstrap.split(',')) {

@@ -1,14 +1,19 @@
 //! The process harness of the end-to-end tests: the `vltava` binary, ports, and child processes with their logs.
 //!
-//! A suite builds the `Command`, with any wrapper that `exec`s the node, and starts it as a [`Process`].
+//! A suite starts its nodes with [`Serve`], in a [`Scratch`] directory. Only a test of a command line as a user would type it,
+//! such as a drill, starts that line as a [`Process`] itself.
 
 mod binary;
 mod ports;
 mod process;
+mod scratch;
+mod serve;
 
 pub use binary::{binary, build_directory, vltava, without_settings};
 pub use ports::{HTTP_OFFSET, PortRange, REGISTRY_OFFSET, free_address, free_port, is_listening};
 pub use process::{DEADLINE, Error, Process, READY, poll, signal, stop_all, tail};
+pub use scratch::Scratch;
+pub use serve::Serve;
 
 /// Makes `cargo xtask test` count the current test as skipped, because this machine cannot run all of it.
 pub fn skip(reason: &str) {

@@ -13,7 +13,7 @@ use vltava_client::{
     ConsumedRecord, Consumer, ConsumerConfig, ConsumerRecords, Error, ProcessOptions, Producer, ProducerConfig,
     ProducerRecord, Text, start_process_span, trace_context,
 };
-use vltava_process::{DEADLINE, Process, free_address, poll, vltava};
+use vltava_process::{DEADLINE, Scratch, Serve, free_address, poll};
 
 const PARENT: &str = "00-0123456789abcdef0123456789abcdef-00000000000000aa";
 
@@ -75,11 +75,9 @@ fn check(topic: &str, test: impl AsyncFnOnce(Producer, Consumer) -> Result<(), E
         tracing_subscriber::registry().with(tracing_opentelemetry::layer().with_tracer(provider.tracer("test"))).init();
         install(provider);
     });
-    let directory = format!("{}/telemetry-{topic}-{}", env!("CARGO_TARGET_TMPDIR"), std::process::id());
-    std::fs::create_dir_all(&directory).expect("the build directory is writable");
-    let arguments = ["serve", "--listen", &free_address(), "--data-dir", &format!("{directory}/data")];
-    let mut broker = Process::spawn(vltava().args(arguments), format!("{directory}/log")).expect("it is built");
-    let servers = format!("bootstrap.servers={}", broker.wait_ready(DEADLINE).expect("it starts"));
+    let (directory, address) = (Scratch::new(env!("CARGO_TARGET_TMPDIR"), "telemetry"), free_address());
+    let _broker = Serve::new().at(&address, directory.join("data")).start(directory.join("log")).expect("it starts");
+    let servers = format!("bootstrap.servers={address}");
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
     let result = runtime.block_on(async {
         let options = format!("{servers}\ngroup.id=billing\nauto.offset.reset=earliest");
@@ -87,8 +85,6 @@ fn check(topic: &str, test: impl AsyncFnOnce(Producer, Consumer) -> Result<(), E
         consumer.subscribe([Text::from(topic)]).await?;
         test(Producer::new(ProducerConfig::from_text(&servers)?)?, consumer).await
     });
-    broker.kill();
-    std::fs::remove_dir_all(directory).expect("it exists");
     assert_eq!(result, Ok(()));
 }
 

@@ -39,7 +39,7 @@ use std::sync::mpsc;
 use std::thread;
 use std::time::Duration;
 use vltava_client::{Client, ProducerOptions, ProducerRecord};
-use vltava_process::{Process, vltava};
+use vltava_process::Serve;
 use world::{TIMEOUT_MAX, World};
 
 /// Runs one command per line, with optional `< input`, and compares output and exit codes.
@@ -410,16 +410,9 @@ fn connection_limits_change_at_runtime() {
 #[test]
 fn a_setting_that_would_delete_all_records_prevents_startup() {
     let world = World::start();
-    let serve = "serve --listen 127.0.0.1:0 --set vltava.http.listen=127.0.0.1:0";
     for setting in ["log.retention.hours=0", "log.retention.ms=0"] {
-        let directory = world.file("other");
-        let [stdout, stderr] = ["other.out", "other.log"].map(|name| world.file(name));
-        let mut command = vltava();
-        command.args(serve.split(' ')).args(["--data-dir", &directory, "--set", setting]);
-        let mut broker = Process::spawn_split(&mut command, [stdout.as_ref(), stderr.as_ref()]).expect("it starts");
-        broker.wait_for(TIMEOUT_MAX).expect(setting);
-        assert_eq!(broker.stdout(), "", "{setting} is taken");
-        let printed = broker.output();
+        let serve = Serve::new().at("127.0.0.1:0", world.file("other"));
+        let printed = serve.set(["vltava.http.listen=127.0.0.1:0", setting]).refusal();
         assert!(printed.contains(setting.split('=').next().unwrap_or_default()), "{printed}");
     }
 }

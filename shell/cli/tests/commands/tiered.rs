@@ -3,7 +3,7 @@
 use crate::world::World;
 use std::path::Path;
 use std::time::{Duration, Instant};
-use vltava_process::vltava;
+use vltava_process::{Serve, vltava};
 
 const SETTINGS: &str = "listeners=PLAINTEXT://127.0.0.1:PORT0
 log.dirs=FOLDER
@@ -72,9 +72,7 @@ fn a_node_that_has_uploaded_does_not_create_its_bucket_directory_again() {
     wait(&world, "the first backup", || world.feed(&dry_run, b"").status.success());
     world.stop_node(0);
     std::fs::remove_dir_all(&bucket).expect("the test owns the bucket");
-    let output =
-        vltava().args(["serve", "--config", &world.file("0.properties")]).output().expect("the binary is built");
-    let errors = String::from_utf8_lossy(&output.stderr);
+    let errors = Serve::new().config(world.file("0.properties")).refusal();
     assert!(errors.contains("this cluster has uploaded to a bucket before") && !bucket.exists(), "{errors}");
 }
 

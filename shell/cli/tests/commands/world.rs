@@ -5,9 +5,8 @@ use std::io::Write;
 use std::path::PathBuf;
 use std::process::{Child, Command, Output, Stdio};
 use std::sync::LazyLock;
-use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::{Duration, Instant};
-use vltava_process::{Process, READY, binary, free_address, free_port, is_listening, poll, vltava, without_settings};
+use vltava_process::{Process, READY, Scratch, Serve, binary, free_address, free_port, is_listening, poll, vltava};
 
 /// Long enough for any machine, short enough to fail a test.
 pub const TIMEOUT_MAX: Duration = Duration::from_secs(60);
@@ -16,7 +15,9 @@ pub struct World {
     broker: Option<Process>,
     /// The nodes that `of_files` started.
     nodes: Vec<Process>,
+    /// The broker's data directory. Its logs are beside it.
     directory: PathBuf,
+    _scratch: Scratch,
     bootstrap: String,
     started: Instant,
 }
@@ -28,7 +29,7 @@ impl World {
 
     /// A broker with extra command-line arguments.
     pub fn with(words: &[&str]) -> World {
-        World::launch(vltava(), words)
+        World::launch(Serve::new(), words)
     }
 
     /// A broker with an authorizer, whose unauthenticated clients may do everything.
@@ -41,8 +42,8 @@ impl World {
     pub fn with_open_files(count: u32) -> World {
         let mut shell = Command::new("sh");
         let limited = format!("ulimit -n {count}; exec \"$0\" \"$@\"");
-        without_settings(&mut shell).args(["-c", &limited]).arg(binary());
-        World::launch(shell, &[])
+        shell.args(["-c", &limited]).arg(binary());
+        World::launch(Serve::through(shell), &[])
     }
 
     /// What the broker has logged so far.
@@ -55,11 +56,11 @@ impl World {
         vltava_process::signal(self.broker.as_ref().expect("there is a broker").id(), name).expect("the broker runs");
     }
 
-    fn launch(mut command: Command, words: &[&str]) -> World {
+    fn launch(serve: Serve, words: &[&str]) -> World {
         let mut world = World::empty(String::new());
-        command.args(["serve", "--listen", "127.0.0.1:0", "--set", "vltava.http.listen=127.0.0.1:0", "--data-dir"]);
+        let serve = serve.at("127.0.0.1:0", &world.directory).set(["vltava.http.listen=127.0.0.1:0"]).args(words);
         let [stdout, stderr] = ["out", "log"].map(|extension| world.directory.with_extension(extension));
-        let broker = Process::spawn_split(command.arg(&world.directory).args(words), [&stdout, &stderr]);
+        let broker = Process::spawn_split(&mut serve.into_command(), [&stdout, &stderr]);
         let broker = world.broker.insert(broker.expect("the binary starts"));
         world.bootstrap = broker.wait_ready(TIMEOUT_MAX).expect("the broker starts");
         assert!(broker.stdout().starts_with(READY), "the first line announces readiness: {}", broker.stdout());
@@ -69,10 +70,9 @@ impl World {
 
     /// A world with a unique directory name, and without nodes.
     fn empty(bootstrap: String) -> World {
-        static NEXT: AtomicU32 = AtomicU32::new(0);
-        let name = format!("cli-{}-{}", std::process::id(), NEXT.fetch_add(1, Ordering::Relaxed));
-        let directory = PathBuf::from(env!("CARGO_TARGET_TMPDIR")).join(name);
-        World { broker: None, nodes: Vec::new(), directory, bootstrap, started: Instant::now() }
+        let scratch = Scratch::new(env!("CARGO_TARGET_TMPDIR"), "cli");
+        let directory = scratch.join("data");
+        World { broker: None, nodes: Vec::new(), directory, _scratch: scratch, bootstrap, started: Instant::now() }
     }
 
     /// Starts one node for each configuration, with `FOLDER` and `PORT0` to `PORT9` substituted. Clients
@@ -101,8 +101,7 @@ impl World {
     }
 
     fn serve(&self, node: usize, file: &str) -> Process {
-        Process::spawn(vltava().args(["serve", "--config", file]), self.file(&format!("{node}.log")))
-            .expect("the binary starts")
+        Serve::new().config(file).spawn(self.file(&format!("{node}.log"))).expect("the binary starts")
     }
 
     /// Stops a node of `of_files` with SIGTERM.
@@ -216,17 +215,6 @@ impl World {
             plain.push('\n');
         }
         plain
-    }
-}
-
-impl Drop for World {
-    fn drop(&mut self) {
-        self.nodes.clear();
-        self.broker = None;
-        let _ = std::fs::remove_dir_all(&self.directory);
-        for extension in ["out", "log"] {
-            let _ = std::fs::remove_file(self.directory.with_extension(extension));
-        }
     }
 }
 

@@ -5,7 +5,7 @@ use super::{Result, files, wait_for};
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use vltava_process::{Process, binary, is_listening, without_settings};
+use vltava_process::{Process, Serve, binary, is_listening, without_settings};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Broker {
@@ -120,7 +120,7 @@ impl<'a> Cluster<'a> {
         self.starts += 1;
         for node in self.layout.nodes() {
             let mut command = self.serve(broker, node);
-            let process = Process::spawn(command.arg(self.properties(node)), self.log(&format!("{broker:?}"), node))?;
+            let process = Process::spawn(&mut command, self.log(&format!("{broker:?}"), node))?;
             self.running.push((broker, process));
         }
         wait_for("every node to listen", || {
@@ -138,14 +138,10 @@ impl<'a> Cluster<'a> {
                 if node == 1 && !self.programs.archive.exists() {
                     java.arg(format!("-XX:ArchiveClassesAtExit={}", self.programs.partial_archive().display()));
                 }
-                java.arg("kafka.Kafka");
+                java.arg("kafka.Kafka").arg(self.properties(node));
                 java
             }
-            Broker::Vltava => {
-                let mut vltava = self.programs.vltava();
-                vltava.args(["serve", "--config"]);
-                vltava
-            }
+            Broker::Vltava => Serve::through(self.programs.vltava()).config(self.properties(node)).into_command(),
         }
     }
 

@@ -6,7 +6,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
-use vltava_process::{DEADLINE, Process, without_settings};
+use vltava_process::{DEADLINE, Process, Serve, without_settings};
 
 pub const PORT: u16 = 9092;
 pub const REGISTRY_PORT: u16 = 8081;
@@ -90,25 +90,19 @@ impl Node {
 
     fn command(&self) -> Command {
         let end = End::Node(self.number);
+        let serve = |binary: &std::path::Path| Serve::through(end.command(&binary.display().to_string()));
+        let address = |port| format!("{}:{port}", self.address());
         match &self.product {
-            Product::Vltava { binary } if self.config().exists() => {
-                let mut command = end.command(&binary.display().to_string());
-                command.args(["serve", "--config"]).arg(self.config());
-                command
-            }
+            Product::Vltava { binary } if self.config().exists() => serve(binary).config(self.config()).into_command(),
             Product::Vltava { binary } => {
-                let mut command = end.command(&binary.display().to_string());
-                command.args(["serve", "--listen", &format!("{}:{PORT}", self.address()), "--data-dir"]);
-                command.arg(self.data());
+                let mut serve = serve(binary).at(&address(PORT), self.data());
                 if self.nodes > 1 {
-                    command.args(["--node-id", &self.number.to_string(), "--voters", &self.voters]);
-                    command.args(["--peer-listen", &format!("{}:{PEER_PORT}", self.address())]);
+                    serve = serve.voter(self.number, &address(PEER_PORT), &self.voters);
                 }
-                command.args(["--set", &format!("vltava.schema.registry.listen={}:{REGISTRY_PORT}", self.address())]);
-                for setting in self.settings() {
-                    command.args(["--set", &setting]);
-                }
-                command
+                serve
+                    .set([format!("vltava.schema.registry.listen={}", address(REGISTRY_PORT))])
+                    .set(self.settings())
+                    .into_command()
             }
             Product::Kafka(release) => {
                 let mut command = end.command("java");

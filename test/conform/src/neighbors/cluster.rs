@@ -12,7 +12,7 @@ use std::path::PathBuf;
 use std::process::Command;
 use std::time::Duration;
 use types::NodeId;
-use vltava_process::{DEADLINE, HTTP_OFFSET, PortRange, Process, REGISTRY_OFFSET, without_settings};
+use vltava_process::{DEADLINE, HTTP_OFFSET, PortRange, Process, REGISTRY_OFFSET, Serve};
 
 /// Equal to Kafka's heap, so that the two can be compared.
 pub const BUDGET_BYTES: u64 = kafka::HEAP_BYTES;
@@ -74,15 +74,10 @@ impl Cluster {
         let settings = Vec::from_iter(settings.chain(budget_settings(shards)));
         let voters = Vec::from_iter((1..=3).map(|id| format!("{id}@{}", cluster.address(3 + id)))).join(",");
         for id in 1..=3 {
-            let mut command = cluster.serve().ok_or("Kafka runs only as a single broker")?;
+            let serve = cluster.serve().ok_or("Kafka runs only as a single broker")?;
             let [listen, peer_listen] = [id, 3 + id].map(|offset| cluster.address(offset).to_string());
-            command.args(["--node-id", &id.to_string(), "--voters", &voters]);
-            command.args(["--listen", &listen, "--peer-listen", &peer_listen]);
-            command
-                .arg("--data-dir")
-                .arg(cluster.data(id))
-                .args(settings.iter().flat_map(|setting| ["--set", setting]));
-            cluster.spawn(id, command, None)?;
+            let serve = serve.at(&listen, cluster.data(id)).voter(id, &peer_listen, &voters).set(&settings);
+            cluster.spawn(id, serve.into_command(), None)?;
         }
         cluster.wait_ready(options)
     }
@@ -102,8 +97,8 @@ impl Cluster {
         ];
         settings.extend(SINGLE_SETTINGS.map(String::from).into_iter().chain(budget_settings(shards)));
         fs::write(&file, settings.join("\n"))?;
-        let mut command = if let Some(command) = cluster.serve() {
-            command
+        let mut command = if let Some(serve) = cluster.serve() {
+            serve.into_command()
         } else {
             foreign::install_kafka()?;
             kafka::format_storage(&foreign::classpath(), &file, &[]);
@@ -133,11 +128,9 @@ impl Cluster {
     }
 
     /// `vltava serve` in the cgroup of the next broker, or `None` for Kafka.
-    fn serve(&self) -> Option<Command> {
+    fn serve(&self) -> Option<Serve> {
         let (binary, cgroup) = (self.binary.as_ref()?, self.cgroups.iter().flatten().nth(self.nodes.len()));
-        let mut command = cgroup.map_or_else(|| Command::new(binary), |cgroup| cgroup.command(binary));
-        without_settings(&mut command).arg("serve");
-        Some(command)
+        Some(Serve::through(cgroup.map_or_else(|| Command::new(binary), |cgroup| cgroup.command(binary))))
     }
 
     fn spawn(&mut self, id: u16, mut command: Command, tls: Option<tls::Listener>) -> Outcome {

@@ -2,33 +2,22 @@
 
 use crate::security_setup::{Ports, certificates, clients, free, settings, suite, write};
 use conform_suite::{case, foreign};
-use std::path::PathBuf;
 use std::process::{Command, Stdio};
 use std::time::Duration;
-use vltava_process::{Process, vltava};
+use vltava_process::{Process, Scratch, Serve, vltava};
 
 const START_MAX: Duration = Duration::from_secs(20);
 
 struct Broker {
     process: Process,
-    directory: PathBuf,
+    directory: Scratch,
     ports: Ports,
-}
-
-impl Drop for Broker {
-    fn drop(&mut self) {
-        self.process.kill();
-        if !std::thread::panicking() {
-            let _ = std::fs::remove_dir_all(&self.directory);
-        }
-    }
 }
 
 /// Uses Kafka's configuration file, with alice as a user.
 fn start(name: &str) -> Broker {
     foreign::install().expect("the clients can be installed");
-    let directory = std::env::temp_dir().join(format!("vltava-secured-{name}-{}", std::process::id()));
-    std::fs::create_dir_all(&directory).expect("the temporary directory is writable");
+    let directory = Scratch::new(std::env::temp_dir(), &format!("vltava-secured-{name}"));
     let (plain, ports) = free();
     certificates(&directory);
     // Kafka would accept an unsigned token.
@@ -39,10 +28,7 @@ fn start(name: &str) -> Broker {
     for way in ["good-OAUTHBEARER", "good-OAUTHBEARER-ssl", "bad-token"] {
         std::fs::remove_file(directory.join(format!("{way}.properties"))).expect("it was just written");
     }
-    let process = Process::spawn(
-        vltava().args(["serve", "--config"]).arg(directory.join("server.settings")),
-        directory.join("log"),
-    );
+    let process = Serve::new().config(directory.join("server.settings")).spawn(directory.join("log"));
     let mut broker = Broker { process: process.expect("the binary starts"), directory, ports };
     broker
         .process

@@ -6,7 +6,7 @@ use std::fs::write;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
-use vltava_process::{Process, free_address, free_port, stop_all, vltava};
+use vltava_process::{Process, Serve, free_address, free_port, stop_all, vltava};
 use zookeeper_client::{Client, Error};
 
 const START_MAX: Duration = Duration::from_secs(60);
@@ -65,15 +65,10 @@ impl ZooKeeper {
     }
 
     /// A broker whose metadata is there, with these settings beside.
-    fn broker(&self, listen: &str, settings: &[&str]) -> Command {
-        let mut broker = vltava();
-        broker.args(["serve", "--listen", listen, "--set", "vltava.http.listen=none", "--data-dir"]);
-        broker.arg(self.directory.join("broker"));
+    fn broker(&self, listen: &str, settings: &[&str]) -> Serve {
         let connect = format!("zookeeper.connect=127.0.0.1:{}/rivers", self.secure);
-        for setting in [&[connect.as_str(), "zookeeper.ssl.client.enable=true"], settings].concat() {
-            broker.args(["--set", setting]);
-        }
-        broker
+        let own = ["vltava.http.listen=none", &connect, "zookeeper.ssl.client.enable=true"];
+        Serve::new().at(listen, self.directory.join("broker")).set(own).set(settings)
     }
 }
 
@@ -110,16 +105,15 @@ fn a_broker_uses_tls_and_authenticates() {
         ([&trust("none.pem"), &login], "none.pem: No such file"),
         ([&ours, &wrong], "authentication failed for user vltava"),
     ] {
-        let output = zookeeper.broker("127.0.0.1:0", &settings.map(String::as_str)).output().expect("it is built");
-        let printed = String::from_utf8_lossy(&output.stderr);
-        assert!(!output.status.success() && printed.contains(expected), "{settings:?}: {printed}");
+        let printed = zookeeper.broker("127.0.0.1:0", &settings.map(String::as_str)).refusal();
+        assert!(printed.contains(expected), "{settings:?}: {printed}");
     }
 
     let address = free_address();
     let example = example(&zookeeper);
     let serve = || {
         let mut broker = zookeeper.broker(&address, &example.lines().collect::<Vec<_>>());
-        let mut node = Process::spawn(&mut broker, zookeeper.directory.join("broker.log")).expect("the binary starts");
+        let mut node = broker.spawn(zookeeper.directory.join("broker.log")).expect("the binary starts");
         node.wait_listening(&address, START_MAX).expect("the broker starts");
         node
     };

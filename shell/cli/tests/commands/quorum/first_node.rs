@@ -60,7 +60,7 @@ fn check_refusal(protocol: &str, security: &str, reason: &str) {
             cluster.address(node)
         );
         fs::write(cluster.root.join(format!("{node}.properties")), settings).unwrap();
-        cluster.spawn(node, &format!("serve --config {node}.properties {}", join(cluster)));
+        cluster.spawn(node, &format!("--config {node}.properties {}", join(cluster)));
     };
     (1..=2).for_each(|node| start(&mut cluster, node));
     cluster.until(|| (1..=2).all(|node| cluster.log(node).contains("is ready")));

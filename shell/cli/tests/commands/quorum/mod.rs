@@ -15,27 +15,24 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::io::{Read, Write};
 use std::net::{TcpListener, TcpStream};
-use std::path::PathBuf;
 use std::process::Command;
 use std::time::{Duration, Instant};
-use vltava_process::{Process, free_port, vltava};
+use vltava_process::{Process, Scratch, Serve, free_port, vltava};
 
 const RECORDS: usize = 500;
 
 struct Cluster {
-    root: PathBuf,
     /// The client and HTTP port of each node.
     ports: Vec<u16>,
     /// The last process of each node, which may have exited.
     processes: BTreeMap<usize, Process>,
+    root: Scratch,
 }
 
 impl Cluster {
     fn new() -> Cluster {
         let ports: Vec<u16> = (0..6).map(|_| free_port()).collect();
-        let root =
-            PathBuf::from(env!("CARGO_TARGET_TMPDIR")).join(format!("quorum-{}-{}", std::process::id(), ports[0]));
-        fs::create_dir_all(&root).unwrap();
+        let root = Scratch::new(env!("CARGO_TARGET_TMPDIR"), "quorum");
         Cluster { root, ports, processes: BTreeMap::new() }
     }
 
@@ -59,20 +56,23 @@ impl Cluster {
 
     fn command(&self, line: &str) -> Command {
         let mut command = vltava();
-        command.env_clear().current_dir(&self.root).args(line.split_whitespace());
+        command.env_clear().current_dir(&*self.root).args(line.split_whitespace());
         command
     }
 
     fn start(&mut self, node: usize, flags: &str) {
         let (address, http) = (self.address(node), self.ports[node + 2]);
         let line = format!(
-            "serve --data-dir {node} --node-id {node} --listen {address} --set vltava.http.listen=127.0.0.1:{http} {flags}"
+            "--data-dir {node} --node-id {node} --listen {address} --set vltava.http.listen=127.0.0.1:{http} {flags}"
         );
         self.spawn(node, &line);
     }
 
-    fn spawn(&mut self, node: usize, line: &str) {
-        let process = Process::spawn(&mut self.command(line), self.root.join(format!("{node}.log"))).unwrap();
+    fn spawn(&mut self, node: usize, flags: &str) {
+        let process = Serve::through(self.command(""))
+            .args(flags.split_whitespace())
+            .spawn(self.root.join(format!("{node}.log")))
+            .unwrap();
         self.processes.insert(node, process);
     }
 
@@ -151,13 +151,6 @@ impl Cluster {
             assert!(Instant::now() < end, "timed out:\n{}", state());
             std::thread::sleep(Duration::from_millis(100));
         }
-    }
-}
-
-impl Drop for Cluster {
-    fn drop(&mut self) {
-        self.processes.clear();
-        drop(fs::remove_dir_all(&self.root));
     }
 }
 
@@ -252,7 +245,7 @@ fn a_backup_runs_at_new_addresses_beside_the_original() {
     let mut original = Cluster::filled();
     let mut copy = Cluster::new();
     (1..=3).for_each(|node| original.kill(node));
-    let copied = Command::new("cp").args(["-a", "1", "2", "3"]).arg(&copy.root).current_dir(&original.root).status();
+    let copied = Command::new("cp").args(["-a", "1", "2", "3"]).arg(&*copy.root).current_dir(&*original.root).status();
     assert!(copied.unwrap().success());
     original.start_all();
     original.produce();

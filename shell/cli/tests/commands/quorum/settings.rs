@@ -22,7 +22,7 @@ fn configuration_files_alone_form_a_cluster() {
         let file =
             format!("{file} controller.listener.names=RAFT vltava.http.listen=127.0.0.1:{}", cluster.ports[node + 2]);
         std::fs::write(cluster.root.join(format!("{node}.properties")), file.replace(' ', "\n")).unwrap();
-        cluster.spawn(node, &format!("serve --config {node}.properties"));
+        cluster.spawn(node, &format!("--config {node}.properties"));
     }
     cluster.await_health();
     assert!(cluster.run(2, "topic create lakes --replica-assignment 11").is_err(), "a controller has no replicas");

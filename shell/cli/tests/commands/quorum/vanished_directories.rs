@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 fn start() -> Cluster {
     let mut cluster = Cluster::new();
     let (address, http) = (cluster.address(1), cluster.ports[3]);
-    cluster.spawn(1, &format!("serve --data-dir 1,extra --listen {address} --set vltava.http.listen=127.0.0.1:{http}"));
+    cluster.spawn(1, &format!("--data-dir 1,extra --listen {address} --set vltava.http.listen=127.0.0.1:{http}"));
     cluster.until(|| cluster.log(1).contains("is ready"));
     cluster.ok(1, "topic create rivers --partitions 8");
     fs::write(cluster.root.join("input"), "record\n").unwrap();

@@ -2,11 +2,9 @@
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
-use std::path::PathBuf;
 use std::process::{Command, Stdio};
-use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::{Duration, Instant};
-use vltava_process::{Process, binary};
+use vltava_process::{Process, Scratch, binary};
 
 pub use vltava_process::free_address;
 
@@ -31,17 +29,15 @@ pub const STORES: &str = "ssl.keystore.type=PEM\nssl.keystore.location=first/bro
 pub const MTLS: &str = "listeners=SSL://ADDRESS\nsecurity.inter.broker.protocol=SSL\nssl.client.auth=required\n";
 
 pub struct Node {
-    pub directory: PathBuf,
     /// Replaces `ADDRESS` in commands and files.
     pub address: String,
     pub process: Option<Process>,
+    pub directory: Scratch,
 }
 
 impl Node {
     pub fn new() -> Node {
-        static NEXT: AtomicU32 = AtomicU32::new(0);
-        let name = format!("security-{}-{}", std::process::id(), NEXT.fetch_add(1, Ordering::Relaxed));
-        let directory = PathBuf::from(env!("CARGO_TARGET_TMPDIR")).join(name);
+        let directory = Scratch::new(env!("CARGO_TARGET_TMPDIR"), "security");
         fs::create_dir_all(directory.join("bin")).expect("the directory is writable");
         std::os::unix::fs::symlink(binary(), directory.join("bin/vltava")).expect("the directory is new");
         Node { directory, address: free_address(), process: None }
@@ -93,8 +89,8 @@ impl Node {
         let mut shell = Command::new("bash");
         let path = format!("{}/bin:{}", self.directory.display(), std::env::var("PATH").unwrap_or_default());
         shell.args(["-ec", &format!("umask 022; {}", line.replace("ADDRESS", &self.address))]);
-        shell.env_clear().env("PATH", path).env("HOME", &self.directory).env("VLTAVA_BOOTSTRAP", &self.address);
-        shell.current_dir(&self.directory).stdin(Stdio::null());
+        shell.env_clear().env("PATH", path).env("HOME", &*self.directory).env("VLTAVA_BOOTSTRAP", &self.address);
+        shell.current_dir(&*self.directory).stdin(Stdio::null());
         shell
     }
 
@@ -126,13 +122,6 @@ impl Node {
 
     pub fn mode(&self, name: &str) -> u32 {
         fs::metadata(self.directory.join(name)).expect(name).permissions().mode() & 0o777
-    }
-}
-
-impl Drop for Node {
-    fn drop(&mut self) {
-        self.kill();
-        let _ = fs::remove_dir_all(&self.directory);
     }
 }
 

@@ -1,35 +1,32 @@
 //! Three nodes with a schema registry each, and the cases that run on them.
 
-use std::path::PathBuf;
 use std::process::Command;
 use std::time::Duration;
 use vltava_client::{Client, NewTopic};
-use vltava_process::{Process, free_address, poll, tail, vltava};
+use vltava_process::{Process, Scratch, Serve, free_address, poll};
 
 const START_MAX: Duration = Duration::from_secs(60);
 /// Enough for a JVM on a busy machine.
 const CASE_MAX: Duration = Duration::from_secs(120);
 
 pub struct Cluster {
-    nodes: Vec<Process>,
-    directory: PathBuf,
+    _nodes: Vec<Process>,
+    directory: Scratch,
     bootstrap: String,
     urls: String,
 }
 
 impl Cluster {
     pub fn start(name: &str) -> Cluster {
-        let directory = std::env::temp_dir().join(format!("vltava-registry-{name}-{}", std::process::id()));
-        std::fs::create_dir_all(&directory).expect("the temporary directory is writable");
+        let directory = Scratch::new(std::env::temp_dir(), &format!("vltava-registry-{name}"));
         let [clients, peers, registries] = [(); 3].map(|()| [(); 3].map(|()| free_address()));
         let voters = Vec::from_iter((1..).zip(&peers).map(|(id, peer)| format!("{id}@{peer}"))).join(",");
         let spawn = |index: usize| {
-            let (id, mut command) = ((index + 1).to_string(), vltava());
-            command.args(["serve", "--node-id", &id, "--voters", &voters, "--data-dir"]).arg(directory.join(&id));
-            command.args(["--listen", &clients[index], "--peer-listen", &peers[index]]);
-            command.args(["--set", &format!("vltava.schema.registry.listen={}", registries[index])]);
-            command.args(["--set", "group.initial.rebalance.delay.ms=0"]);
-            Process::spawn(&mut command, directory.join(format!("{id}.log"))).expect("the binary starts")
+            let (id, registry) =
+                ((index + 1).to_string(), format!("vltava.schema.registry.listen={}", registries[index]));
+            let serve = Serve::new().at(&clients[index], directory.join(&id)).voter(&id, &peers[index], &voters);
+            let mut serve = serve.set([&registry, "group.initial.rebalance.delay.ms=0"]);
+            serve.spawn(directory.join(format!("{id}.log"))).expect("the binary starts")
         };
         let mut nodes = Vec::from_iter((0..3).map(spawn));
         for (node, registry) in nodes.iter_mut().zip(&registries) {
@@ -37,7 +34,7 @@ impl Cluster {
             node.wait_listening(registry, START_MAX).expect("its registry listens");
         }
         let urls = registries.map(|address| format!("http://{address}")).join(",");
-        Cluster { nodes, directory, bootstrap: clients.join(","), urls }
+        Cluster { _nodes: nodes, directory, bootstrap: clients.join(","), urls }
     }
 
     /// Creates a topic and runs a case on it. The error has the case's output.
@@ -62,17 +59,5 @@ impl Cluster {
         let topic =
             NewTopic { name: name.into(), partitions: Some(1), replication_factor: Some(3), ..NewTopic::default() };
         runtime.block_on(client.create_topic(topic)).expect("the topic is new");
-    }
-}
-
-impl Drop for Cluster {
-    fn drop(&mut self) {
-        self.nodes.iter_mut().for_each(Process::kill);
-        if std::thread::panicking() {
-            self.nodes.iter().for_each(|node| eprintln!("-- a node's log ends with\n{}", tail(&node.output())));
-            eprintln!("the cluster's directory is kept: {}", self.directory.display());
-        } else {
-            let _ = std::fs::remove_dir_all(&self.directory);
-        }
     }
 }

@@ -3,7 +3,7 @@
 use std::fs;
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
-use vltava_process::{DEADLINE, Process, READY, free_port, vltava};
+use vltava_process::{DEADLINE, Process, READY, Serve, free_port, vltava};
 
 pub struct Site {
     directory: String,
@@ -93,7 +93,7 @@ impl Site {
     }
 
     fn launch(&self, name: &str, settings: &str) -> Process {
-        self.spawn(name, self.isolate(vltava()).args(["serve", "--config", &self.node_file(name, settings)]))
+        self.spawn(name, &mut self.isolate(Serve::new().config(self.node_file(name, settings)).into_command()))
     }
 
     pub fn start(&self, name: &str, settings: &str) -> Process {

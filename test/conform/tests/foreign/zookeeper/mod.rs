@@ -9,7 +9,7 @@ use std::io::{BufRead, BufReader, Write};
 use std::path::PathBuf;
 use std::process::{Child, ChildStdout, Stdio};
 use std::time::{Duration, Instant};
-use vltava_process::{Process, free_address, free_port, stop_all, vltava};
+use vltava_process::{Process, Serve, free_address, free_port, stop_all, vltava};
 
 const START_MAX: Duration = Duration::from_secs(60);
 
@@ -104,7 +104,7 @@ fn say_until(words: &[&str], wanted: &str) {
 
 /// Starts a broker with a log next to `path`, which is its configuration file or its data directory.
 fn launch(path: &str, flags: &[&str]) -> Process {
-    Process::spawn(vltava().arg("serve").args(flags), format!("{path}.log")).expect("the binary starts")
+    Serve::new().args(flags).spawn(format!("{path}.log")).expect("the binary starts")
 }
 
 fn serve(file: &str, address: &str) -> Process {
@@ -123,7 +123,7 @@ fn stop(node: Process) {
 fn metadata_is_imported_from_zookeeper() {
     let mut zookeeper = ZooKeeper::start("from-zookeeper");
     let (file, clients) = zookeeper.node_of_kafka();
-    let refused = run_vltava(&["serve", "--config", &file]);
+    let refused = Serve::new().config(&file).refusal();
     assert!(refused.contains("holds an Apache Kafka cluster. Run `vltava takeover` to preview"), "{refused}");
     let looked = run_vltava(&["takeover", &file]);
     assert!(looked.contains("4 topics in the cluster") && looked.contains("the metadata is in ZooKeeper"), "{looked}");
@@ -203,7 +203,7 @@ fn kafka_and_vltava_take_turns_in_zookeeper() {
     zookeeper.change("/brokers/topics/rivers", None);
     let seas = r#"{"version":3,"topic_id":"R4AYIRt4TJ-3Myh-uDwpCQ","partitions":{"0":[1]}}"#;
     zookeeper.change("/brokers/topics/seas", Some(seas));
-    let refused = run_vltava(&["serve", "--config", &file]);
+    let refused = Serve::new().config(&file).refusal();
     assert!(refused.contains("Apache Kafka has run on this cluster since Vltava"), "{refused}");
     let looked = run_vltava(&back);
     assert!(looked.contains("ready for rollback. Start Kafka") && looked.contains("6 topics"), "{looked}");
