@@ -11,7 +11,7 @@ use server::extension::{Extension, NodeView};
 use server::memory::Pool;
 use server::setting;
 use std::collections::BTreeSet;
-use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use vltava_client::AdminConfig;
 use web_console::{
@@ -89,21 +89,14 @@ impl LocalRegistry for OwnRegistry {
 }
 
 fn cluster(listener: &Listener, bound: SocketAddr, chosen: ConsoleListener) -> Cluster {
-    // The certificate is for the advertised host, and the client goes there after its first request anyway.
-    let advertised = chosen.advertised.map(|address| (address.host, address.port)).filter(|(_, port)| *port != 0);
-    let bootstrap = advertised.unwrap_or_else(|| (listener.bound(bound).host.to_string(), bound.port()));
+    let listener = listener.clone();
     let access = match chosen.mechanisms.is_empty() {
         true => Access::Anonymous,
         false => Access::SignIn(chosen.mechanisms.iter().map(ToString::to_string).collect()),
     };
     let config = move || {
         let mut config = AdminConfig::from_map(chosen.options.iter().map(|(name, value)| (name, &value.0)))?;
-        config.options.bootstrap = vec![bootstrap.clone()];
-        // A port that a container publishes under another number is not reachable from within.
-        if bootstrap.1 != bound.port() {
-            let ip = if bound.ip().is_unspecified() { Ipv4Addr::LOCALHOST.into() } else { bound.ip() };
-            config.redirect(bootstrap.clone(), SocketAddr::new(ip, bound.port()));
-        }
+        server::service::bootstrap(&mut config, &listener, bound, chosen.advertised.as_ref());
         Ok(config)
     };
     Cluster { config: Box::new(config), access }

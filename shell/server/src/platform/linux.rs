@@ -9,7 +9,6 @@ use std::io::{self, IoSlice, IoSliceMut};
 use std::ops::Range;
 use std::os::fd::{AsFd, AsRawFd};
 use std::os::unix::fs::OpenOptionsExt;
-use std::path::{Path, PathBuf};
 
 /// Whether a byte can be read without waiting for the disk.
 pub fn is_cached(file: &File, position: u64) -> bool {
@@ -162,14 +161,6 @@ pub fn detect_dead_peer<S: AsFd>(socket: S) -> io::Result<()> {
 pub fn set_receive_low_watermark<S: AsFd>(socket: S, bytes: usize) -> io::Result<()> {
     let count = libc::c_int::try_from(bytes).unwrap_or(libc::c_int::MAX);
     super::ktls::set(&socket, libc::SOL_SOCKET, libc::SO_RCVLOWAT, &count)
-}
-
-/// The default data directory: the service directory for root, and otherwise the user's XDG data directory.
-pub fn data_dir(xdg_data_home: Option<&Path>, home: Option<&Path>) -> Option<PathBuf> {
-    if rustix::process::geteuid().is_root() {
-        return Some(PathBuf::from("/var/lib/vltava"));
-    }
-    xdg_data_home.map(|data| data.join("vltava")).or_else(|| home.map(|home| home.join(".local/share/vltava")))
 }
 
 /// The resource usage of this process, if `/proc` is available.

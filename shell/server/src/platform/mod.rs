@@ -18,6 +18,8 @@ mod portable;
 #[cfg(not(target_os = "linux"))]
 pub use portable::*;
 
+use std::path::{Path, PathBuf};
+
 /// The resource usage of this process.
 #[derive(Clone, Copy, Debug)]
 pub struct Usage {
@@ -35,6 +37,15 @@ pub fn lower_thread_priority() {
     #[cfg(target_os = "linux")]
     // If it is refused, the thread keeps its priority.
     let _ = rustix::process::nice(5);
+}
+
+/// The default data directory: the service directory for root, and otherwise the user's data directory.
+pub fn data_dir(xdg_data_home: Option<&Path>, home: Option<&Path>) -> Option<PathBuf> {
+    if rustix::process::geteuid().is_root() {
+        return Some(PathBuf::from("/var/lib/vltava"));
+    }
+    let of_user = if cfg!(target_os = "macos") { "Library/Application Support/vltava" } else { ".local/share/vltava" };
+    xdg_data_home.map(|data| data.join("vltava")).or_else(|| home.map(|home| home.join(of_user)))
 }
 
 /// The cores that this process may use, which respects a container's CPU limit.

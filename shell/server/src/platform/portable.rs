@@ -5,7 +5,6 @@ use std::fs::File;
 use std::io::{self, IoSlice};
 use std::ops::Range;
 use std::os::fd::AsFd;
-use std::path::{Path, PathBuf};
 
 /// The most bytes of a file that one call copies to a socket.
 const COPY_BYTES: usize = 64 << 10;
@@ -88,15 +87,6 @@ pub fn enable_ktls<S: AsFd>(_socket: S, _key: &[u8], _iv: &[u8; 12], _number: u6
 /// See `has_tls`.
 pub fn send_close_notify<S: AsFd>(_socket: S) -> io::Result<()> {
     Err(io::ErrorKind::Unsupported.into())
-}
-
-/// The default data directory: the service directory for root, and otherwise the user's data directory.
-pub fn data_dir(xdg_data_home: Option<&Path>, home: Option<&Path>) -> Option<PathBuf> {
-    if rustix::process::geteuid().is_root() {
-        return Some(PathBuf::from("/var/lib/vltava"));
-    }
-    let of_user = if cfg!(target_os = "macos") { "Library/Application Support/vltava" } else { ".local/share/vltava" };
-    xdg_data_home.map(|data| data.join("vltava")).or_else(|| home.map(|home| home.join(of_user)))
 }
 
 /// Resource usage is not available here.
