@@ -3,8 +3,7 @@
 //! The evidence is the node's last registration. An unchanged configuration therefore always starts, and a start that removes
 //! security on purpose needs to say so only once.
 //!
-//! The guard needs a local metadata log, so it does not cover metadata in ZooKeeper. A node that loses only its
-//! authorizer starts, and warns of `unenforced_acls`.
+//! A node that loses only its authorizer starts, and warns of `unenforced_acls`.
 
 use crate::config::{Config, DynamicSecurity, Listener, has_authorizer};
 use broker::types::{NodeId, SecurityProtocol};
