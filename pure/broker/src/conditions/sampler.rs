@@ -1,4 +1,4 @@
-//! Samples what one shard is waiting for, and notices when its own thread was paused.
+//! Samples what one shard is waiting for.
 //!
 //! A broker that was paused repeatedly for three seconds out of ten counts as slow.
 
@@ -12,7 +12,7 @@ use types::{Instant, NodeId};
 
 /// An idle shard takes its samples with its ISR check, which runs at least this often.
 const IDLE_TICK_MS: u64 = 1_000;
-/// A shorter wait or pause is noise.
+/// A shorter wait is noise.
 const NOTICED_MS_MIN: u64 = 100;
 /// A wait of this length is a health warning, which lasts `WARNING_MS`.
 const WARNED_MS_MIN: u64 = 2_000;
@@ -21,8 +21,6 @@ const WARNING_MS: u64 = 5_000;
 #[derive(Default)]
 pub(crate) struct Sampler {
     pace: Pace,
-    /// When the last pause of this thread ended. It would make every other broker look late.
-    resumed_at: Instant,
     /// The long waits, and when each was last seen.
     warnings: BTreeMap<(NodeId, Awaited), Instant>,
 }
@@ -60,10 +58,8 @@ impl Sampler {
             Pace::Alone => 0,
             Pace::Idle { due_at } | Pace::Busy { due_at } => now.ms_since(due_at),
         };
-        let paused_ms = if late_ms >= NOTICED_MS_MIN { late_ms } else { 0 };
-        if paused_ms > 0 {
-            self.resumed_at = now;
-        }
+        let has_resumed = context.pauses.resumed_at() == Some(now);
+        let paused_ms = if has_resumed { late_ms } else { 0 };
         self.pace = match context.image.brokers().nth(1) {
             Some(_) => Pace::Idle { due_at: now.plus_ms(IDLE_TICK_MS) },
             None => Pace::Alone,
@@ -72,9 +68,10 @@ impl Sampler {
             self.note_activity(context);
         }
         let mut longest: BTreeMap<(NodeId, Awaited), u64> = BTreeMap::new();
-        for Stall { node, since, on } in stalls {
+        // A pause of this thread would make every other broker look late. Right after it, their messages are still unread.
+        for Stall { node, since, on } in stalls.into_iter().filter(|_| !has_resumed) {
             let wait_ms = longest.entry((node, on)).or_default();
-            *wait_ms = now.ms_since(since.max(self.resumed_at)).max(*wait_ms);
+            *wait_ms = now.ms_since(since.plus_ms(context.pauses.total_ms_since(since))).max(*wait_ms);
         }
         longest.retain(|_, wait_ms| *wait_ms >= NOTICED_MS_MIN);
         self.warnings.retain(|_, at| now.ms_since(*at) < WARNING_MS);

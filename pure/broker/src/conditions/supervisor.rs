@@ -4,6 +4,7 @@
 
 use super::WINDOW_MS;
 use super::judgement::{Observation, Severity, Suspect, minority, suspects};
+use crate::context::Pauses;
 use crate::interface::condition::{ConditionReport, Delay};
 use metadata::condition::{Cause, Demotion, Fitness, Maintenance, Policy};
 use metadata::config::Settings;
@@ -20,8 +21,6 @@ const WAIT_REPORT_MS: u64 = 750;
 const RECOVERED_MS: u64 = 1_500;
 /// After a pause of all nodes or an election, the first to report would look slower than the others.
 const CONFIRMATION_MS: u64 = 1_000;
-/// The controller judges every second. After a longer gap it was paused itself, and the confirmation starts again.
-const PAUSED_MS: u64 = 1_400;
 /// A broker may lag this many timeouts behind the metadata log, whose fsyncs can queue behind those of busy partitions.
 const METADATA_TIMEOUTS: u64 = 3;
 /// A broker flaps if it is demoted again within this many of its quiet periods.
@@ -85,6 +84,12 @@ impl Supervisor {
         self.brokers.get_mut(&node)
     }
 
+    /// Call it before `changes`. The controller's own pauses do not count towards a confirmation.
+    pub fn skip_pauses(&mut self, now: Instant, pauses: &Pauses) {
+        let paused_ms = pauses.total_ms_since(std::mem::replace(&mut self.judged_at, now));
+        self.brokers.values_mut().flat_map(|it| &mut it.slow_since).for_each(|at| *at = at.plus_ms(paused_ms));
+    }
+
     /// The demotions to store or remove. `image` includes the uncommitted decisions.
     pub fn changes(&mut self, image: &Image, now: Instant, policy: &Policy) -> Vec<(NodeId, Option<Demotion>)> {
         self.brokers.retain(|node, _| image.broker(*node).is_some());
@@ -92,9 +97,6 @@ impl Supervisor {
         let mut changes = Vec::from_iter(image.demoted_nodes().filter(is_obsolete).map(|node| (node, None)));
         if !policy.is_enabled {
             return changes;
-        }
-        if now.ms_since(std::mem::replace(&mut self.judged_at, now)) >= PAUSED_MS {
-            self.brokers.values_mut().for_each(|watched| watched.slow_since = None);
         }
         let running = image.alive_brokers().count();
         let observations = self.observations(image, now);
@@ -271,4 +273,31 @@ pub(crate) fn has_completed_maintenance(image: &Image, settings: &Settings, node
     image.incarnation(node) != Some(it.incarnation)
         && image.broker(node).is_none_or(Broker::is_alive)
         && !risks(image, settings, node, &|_| true).contains_key(&Risk::CatchingUp)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// When a slow broker is confirmed by a controller that runs for 250 ms at a time, and is then paused.
+    fn confirmed_at_ms(pause_ms: u64) -> Option<u64> {
+        let suspect = Suspect { node: NodeId(3), cause: Cause::Slow, severity: Severity::Slow };
+        let (mut now, mut pauses) = (Instant(0), Pauses::default());
+        let mut supervisor = Supervisor::new(LeaderEpoch(1), now);
+        for _ in 0..100 {
+            supervisor.skip_pauses(now, &pauses);
+            if supervisor.brokers.entry(suspect.node).or_default().lag(now, None, Some(&suspect)).is_some() {
+                return Some(now.ms_since(Instant(0)));
+            }
+            let (last, due_at) = (now, now.plus_ms(250));
+            now = due_at.plus_ms(pause_ms);
+            pauses.observe(last, now, || Some(due_at));
+        }
+        None
+    }
+
+    #[test]
+    fn the_controllers_pauses_neither_confirm_slowness_nor_prevent_its_confirmation() {
+        assert_eq!([0, 100, 5000].map(confirmed_at_ms), [Some(1000), Some(1400), Some(21_000)]);
+    }
 }

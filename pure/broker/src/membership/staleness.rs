@@ -26,8 +26,6 @@ const BEHIND_MS_MAX: u64 = 2_500;
 /// How long heartbeats fail before the other nodes are probed.
 const UNANSWERED_MS: u64 = 1_000;
 const PROBE_TIMEOUT_MS: u64 = 1_500;
-/// After this gap between two checks, the whole process may have been paused, so missing pings mean nothing.
-const PAUSED_MS: u64 = 1_500;
 const PROBES_MAX: usize = 4;
 
 #[derive(Default)]
@@ -43,7 +41,6 @@ pub(crate) struct StalenessCheck {
     pub verdict: Option<Staleness>,
     /// When the control shard last pinged this data shard.
     pub pinged_at: Option<Instant>,
-    checked_at: Instant,
 }
 
 /// The probes in flight.
@@ -82,15 +79,12 @@ impl Membership {
                 context.broadcast(|| Message::Staleness(verdict));
             }
         }
-        if context.now.at.ms_since(std::mem::replace(&mut self.staleness.checked_at, context.now.at)) >= PAUSED_MS {
-            types::mark!(
-                "pause-hides-pings",
-                self.staleness.pinged_at.is_some_and(|at| context.now.at.ms_since(at) > BEHIND_MS_MAX)
-            );
-            self.staleness.pinged_at = self.staleness.pinged_at.and(Some(context.now.at));
-        }
+        // The whole process may have been paused, and then missing pings mean nothing.
+        let pinged_at = self.staleness.pinged_at.unwrap_or(context.now.at);
+        let (silence_ms, paused_ms) = (context.now.at.ms_since(pinged_at), context.pauses.total_ms_since(pinged_at));
+        types::mark!("pause-hides-pings", paused_ms > 0 && silence_ms > BEHIND_MS_MAX);
         let silence_ms_max = (context.settings.unsigned(setting!("broker.session.timeout.ms")) / 2).max(BEHIND_MS_MAX);
-        let is_blocked = self.staleness.pinged_at.is_some_and(|at| context.now.at.ms_since(at) > silence_ms_max);
+        let is_blocked = silence_ms > silence_ms_max + paused_ms;
         let verdict = self.staleness.verdict.or(is_blocked.then_some(Staleness::Blocked));
         context.staleness = verdict.filter(|_| has_others && !context.stopping);
     }

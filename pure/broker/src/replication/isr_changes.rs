@@ -58,7 +58,7 @@ impl Replication {
     /// Checks the ISRs of the active leaders, because time alone makes a follower late.
     pub(crate) fn consider_all_isrs(&mut self, context: &mut Context, replicas: &mut Replicas) {
         let lag_max_ms = context.settings.unsigned(setting!("replica.lag.time.max.ms"));
-        replicas.follower_sessions.expire(context.now.at, lag_max_ms);
+        replicas.follower_sessions.expire(context.now.at, lag_max_ms.saturating_add(paused_ms(context, lag_max_ms)));
         for partition in replicas.leaders_to_check() {
             self.consider_isr(context, replicas, partition);
         }
@@ -140,5 +140,11 @@ fn tolerated_lag_ms(context: &Context) -> u64 {
     let is_at_fault = context.node.has_lagging_shard.load(Relaxed);
     types::mark!("stuck-shard-keeps-followers", is_at_fault);
     let grace_ms = if is_at_fault { 2 * context.settings.unsigned(setting!("broker.session.timeout.ms")) } else { 0 };
-    context.settings.unsigned(setting!("replica.lag.time.max.ms")).saturating_add(grace_ms)
+    let lag_max_ms = context.settings.unsigned(setting!("replica.lag.time.max.ms"));
+    lag_max_ms.saturating_add(grace_ms + paused_ms(context, lag_max_ms))
+}
+
+/// No follower can catch up with a paused leader. Only recent pauses count, so a leader that is always late still shrinks its ISR.
+fn paused_ms(context: &Context, lag_max_ms: u64) -> u64 {
+    context.pauses.total_ms_since(Instant(context.now.at.0.saturating_sub(lag_max_ms.saturating_mul(1000))))
 }

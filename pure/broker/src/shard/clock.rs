@@ -11,7 +11,7 @@ use types::{Now, ShardId};
 impl Shard {
     /// A step of the system clock has no effect until other nodes confirm it.
     pub(super) fn advance_time(&mut self, system: Now) {
-        (self.context.now, self.context.system_time) = (system, system.wall);
+        self.context.set_system_time(system);
         let ClusterTime::Compared { estimate, until } = self.context.time else { return };
         if system.at > until {
             self.set_time(ClusterTime::Unverified { since: system.at });

@@ -153,6 +153,7 @@ impl Shard {
         else {
             return;
         };
+        supervisor.skip_pauses(self.context.now.at, &self.context.pauses);
         for (broker, demotion) in supervisor.changes(image, self.context.now.at, &policy) {
             self.change_demotion(broker, demotion);
         }

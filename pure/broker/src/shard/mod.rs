@@ -325,7 +325,7 @@ impl Shard {
         self.end_mutes();
         while let Some(deadline) = self.context.take_due() {
             match deadline {
-                Deadline::PauseCheck(due_at) => self.context.check_pause(due_at),
+                Deadline::PauseCheck => self.context.check_pause(),
                 Deadline::Call(call) => self.finish(call),
                 Deadline::Waiter(waiter) => {
                     let (context, replicas) = (&mut self.context, &mut self.replicas);

@@ -3,6 +3,10 @@
 //!
 //! Makes no decisions, and must not depend on the modules that receive it.
 
+mod pauses;
+
+pub(crate) use pauses::Pauses;
+
 use crate::interface::clock::{Clock, ClusterTime, Reading};
 use crate::interface::condition::Staleness;
 use crate::interface::delayed::Waits;
@@ -50,11 +54,12 @@ pub(crate) struct Context {
     /// The delayed operations.
     pub waits: Waits,
     pub metrics: Counters,
+    pub pauses: Pauses,
     pub stopping: bool,
     /// Shard 0 has compared this node's bucket with the cluster's backups, or has failed to reach it.
     pub has_checked_bucket: bool,
     timers: BTreeSet<(Instant, Deadline)>,
-    /// The end of the last pause that `watch_for_pause` has noticed.
+    /// The end of the last pause that has delayed a `Deadline::PauseCheck`.
     resumed_at: Option<Instant>,
     jobs: BTreeMap<Ticket, JobFor>,
     /// The jobs that use the directory of a replica.
@@ -66,14 +71,14 @@ pub(crate) struct Context {
 const NAMED_MAX: usize = 5;
 /// A more uncertain clock pauses deletions in the bucket, because a longer grace period thins out the restore points.
 const GRACE_EXTENSION_MS_MAX: u64 = 3_600_000;
-/// A timer this late means that the shard was busy or stopped. Its peers then get as long to be heard.
-const PAUSE_MS: u64 = 200;
+/// How long the peers get to be heard after a pause.
+const GRACE_MS: u64 = 200;
 
 /// What a timer triggers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Deadline {
     /// See `watch_for_pause`. It comes first, so that it precedes a timeout of the same instant.
-    PauseCheck(Instant),
+    PauseCheck,
     /// A call that waits for its first outcome.
     Call(CallId),
     /// A waiter's timeout.
@@ -203,6 +208,7 @@ impl Context {
             done: Vec::new(),
             waits: Waits::default(),
             metrics: Counters::default(),
+            pauses: Default::default(),
             stopping: false,
             has_checked_bucket: false,
             timers: BTreeSet::new(),
@@ -211,6 +217,11 @@ impl Context {
             replica_jobs: BTreeSet::new(),
             last_id: 0,
         }
+    }
+
+    pub fn set_system_time(&mut self, system: Now) {
+        self.pauses.observe(self.now.at, system.at, || self.timers.first().map(|(at, _)| *at));
+        (self.now, self.system_time) = (system, system.wall);
     }
 
     pub fn log(&mut self, level: Level, text: String) {
@@ -340,19 +351,19 @@ impl Context {
 
     /// Makes `has_just_resumed` true at a timeout if this shard itself was paused until shortly before it, or beyond it.
     pub fn watch_for_pause(&mut self, timeout_at: Instant) {
-        let early = Instant(timeout_at.0.saturating_sub(2 * PAUSE_MS * 1000)).max(self.now.at);
-        [early, timeout_at].into_iter().for_each(|at| self.set_timer(at, Deadline::PauseCheck(at)));
+        let early = Instant(timeout_at.0.saturating_sub(2 * GRACE_MS * 1000)).max(self.now.at);
+        [early, timeout_at].into_iter().for_each(|at| self.set_timer(at, Deadline::PauseCheck));
     }
 
-    pub fn check_pause(&mut self, due_at: Instant) {
-        if self.now.at >= due_at.plus_ms(PAUSE_MS) {
+    pub fn check_pause(&mut self) {
+        if self.pauses.resumed_at() == Some(self.now.at) {
             self.resumed_at = Some(self.now.at);
         }
     }
 
     /// A timeout then says nothing about the peer, whose messages may wait in the socket.
     pub fn has_just_resumed(&self) -> bool {
-        self.resumed_at.is_some_and(|at| self.now.at <= at.plus_ms(PAUSE_MS))
+        self.resumed_at.is_some_and(|at| self.now.at <= at.plus_ms(GRACE_MS))
     }
 
     pub fn next_wake(&self) -> Option<Instant> {
