@@ -40,8 +40,8 @@ pub use wire::ApiKey;
 pub use {log, quorum, remote, sasl, types, zookeeper_log};
 
 pub use boot::{
-    BootError, Start, between_brokers, configured_budget_bytes, controller_listener, is_new, origin, stored_metadata,
-    stored_settings,
+    BootError, Start, between_brokers, configured_budget_bytes, controller_listener, copied_metadata, is_new,
+    metadata_in_zookeeper, origin, stored_metadata, stored_settings,
 };
 #[doc(hidden)]
 pub use compat::*;

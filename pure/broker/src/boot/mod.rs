@@ -24,7 +24,7 @@ use crate::interface::{ActiveController, Level};
 use crate::log_dir::{Directory, LastRun, METADATA_DIR, Missing, has_metadata_log};
 use crate::membership::broker_lifecycle::Lifecycle;
 use crate::membership::controller::ControllerHost;
-use crate::membership::metadata_store::{MetadataStore, StoreResources};
+use crate::membership::metadata_store::{MetadataStore, StoreResources, local_copy};
 use crate::membership::{Membership, relocation};
 use crate::shard::{Parts, Shard};
 use crate::takeover;
@@ -300,6 +300,19 @@ pub fn stored_settings<D: Disk>(disks: &[D], given: &Settings) -> Option<Setting
 #[must_use]
 pub fn stored_metadata<D: Disk>(disks: &[D]) -> Option<Image> {
     stored_image(DynDisk::all(disks).iter().find(|disk| has_metadata_log(disk))?)
+}
+
+/// A stopped node's copy of the metadata in ZooKeeper. `None` if it has no copy, or one that cannot be read.
+#[must_use]
+pub fn copied_metadata<D: Disk>(disks: &[D]) -> Option<Image> {
+    let copy = DynDisk::all(disks).iter().find_map(|disk| local_copy::read(disk).ok()?)?;
+    takeover::image_of(copy.records).ok()
+}
+
+/// The metadata in a dump of Vltava's znodes. `None` if it cannot be read.
+#[must_use]
+pub fn metadata_in_zookeeper(tree: &zookeeper_log::Tree) -> Option<Image> {
+    takeover::image_of(zookeeper_log::read_at_rest(tree).ok()?).ok()
 }
 
 fn stored_image(metadata_dir: &DynDisk) -> Option<Image> {

@@ -2,7 +2,7 @@
 
 use crate::config::Config;
 use crate::runtime::clock::Clock;
-use crate::security::downgrade::DowngradeGuard;
+use crate::security::downgrade::{DowngradeGuard, last_metadata};
 use crate::storage::disk::{LocalDisk, Unclaimed};
 use broker::log::{DynDisk, MemoryDisk};
 use broker::types::NodeId;
@@ -30,7 +30,7 @@ pub fn describe_startup(config: &Config) -> Result<Vec<String>, String> {
         security: Default::default(),
     };
     let present: Vec<DynDisk> = start.disks.iter().flatten().cloned().collect();
-    if let Some(image) = broker::stored_metadata(&present) {
+    if let Some(image) = last_metadata(&present) {
         DowngradeGuard::new(config).check(&image)?;
     }
     broker::describe_startup(start).map_err(|error| error.0)

@@ -13,7 +13,7 @@ use crate::remote::{self, Location, ObjectBucket};
 use crate::runtime::budget;
 use crate::runtime::clock::Clock;
 use crate::runtime::restored::Restored;
-use crate::security::downgrade::{DowngradeGuard, unenforced_acls};
+use crate::security::downgrade::{DowngradeGuard, last_metadata, unenforced_acls};
 use crate::storage::disk::{DirectoryLock, LOCK, LocalDisk, Root, Unclaimed};
 use crate::storage::write_back;
 use crate::zookeeper::metadata_store;
@@ -86,6 +86,7 @@ pub(super) fn prepare(config: &mut Config) -> Result<Prepared, String> {
         discovery::refuse_joining_from_zookeeper(config, &addresses)?;
     }
     let zookeeper_id = zookeeper.map(|to| metadata_store::prepare(to, &config.settings)).transpose()?;
+    zookeeper.map_or(Ok(()), |to| DowngradeGuard::new(config).check_zookeeper(to))?;
     let clock = Clock::start();
     let shards = config.shards.unwrap_or_else(|| default_shards(platform::cores(), budget.bytes()));
     let (mut join, join_cluster_id) = find_cluster(config, &listeners, broker::is_new(&disks), zookeeper_id)?;
@@ -263,10 +264,11 @@ fn limit_dirty_bytes(config: &Config, disks: &[LocalDisk]) {
 
 /// The first connections, also those to other nodes, already need the dynamic key and trust stores.
 fn apply_stored_security(config: &mut Config, disks: &[LocalDisk]) -> Result<(), String> {
-    if let Some(image) = broker::stored_metadata(disks) {
+    if let Some(image) = last_metadata(disks) {
         DowngradeGuard::new(config).check(&image)?;
         config.warn(unenforced_acls(config, &image));
-        if config.listeners.iter().any(|listener| listener.door.policy.is_some()) {
+        // Settings in ZooKeeper may have been corrected since the copy was made, so they apply once the node has read them there.
+        if broker::has_metadata(disks) && config.listeners.iter().any(|listener| listener.door.policy.is_some()) {
             config.doors.submit(config.settings.with_dynamic(&image));
         }
     }

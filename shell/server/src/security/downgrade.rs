@@ -1,11 +1,13 @@
 //! Keeps a node that was secured from starting without security by accident.
 //!
-//! The evidence is the node's last registration. An unchanged configuration therefore always starts, and a start that removes
-//! security on purpose needs to say so only once.
+//! The evidence is the node's last registration, in its metadata log or in ZooKeeper. An unchanged configuration therefore
+//! always starts, and a start that removes security on purpose needs to say so only once.
 //!
 //! A node that loses only its authorizer starts, and warns of `unenforced_acls`.
 
-use crate::config::{Config, DynamicSecurity, Listener, has_authorizer};
+use crate::config::{Config, DynamicSecurity, Listener, ZooKeeper, has_authorizer};
+use crate::zookeeper::metadata_store;
+use broker::log::Disk;
 use broker::types::{NodeId, SecurityProtocol};
 use broker::{HealthIssue, Image, ListenerValidator, Settings};
 use std::sync::Arc;
@@ -22,8 +24,16 @@ impl DowngradeGuard {
         DowngradeGuard { node, is_overridden: config.removes_security, listeners }
     }
 
+    /// The local copy is not enough: it may be missing, or have lost its last records in a power failure.
+    pub fn check_zookeeper(&self, zookeeper: &ZooKeeper) -> Result<(), String> {
+        if !self.applies() {
+            return Ok(());
+        }
+        metadata_store::read_metadata(zookeeper)?.map_or(Ok(()), |image| self.check(&image))
+    }
+
     pub fn check(&self, image: &Image) -> Result<(), String> {
-        if self.is_overridden || !self.is_downgrade(image) {
+        if !self.applies() || !self.is_downgrade(image) {
             return Ok(());
         }
         Err(format!(
@@ -32,6 +42,10 @@ impl DowngradeGuard {
              it once with --remove-security (VLTAVA_REMOVE_SECURITY=true)",
             self.node
         ))
+    }
+
+    fn applies(&self) -> bool {
+        !self.is_overridden && self.listeners.current().listeners.iter().all(Listener::is_plaintext)
     }
 
     fn is_downgrade(&self, image: &Image) -> bool {
@@ -48,7 +62,7 @@ impl DowngradeGuard {
         // A rolling restart that turns security on can be rolled back until it has reached every broker.
         let is_cluster_open =
             image.alive_brokers().any(|broker| broker.endpoints.iter().all(|it| it.security_protocol == plaintext));
-        loses_security && !is_cluster_open && current.listeners.iter().all(Listener::is_plaintext)
+        loses_security && !is_cluster_open
     }
 }
 
@@ -61,6 +75,11 @@ impl ListenerValidator for DowngradeGuard {
     fn validate_recovered(&self, image: &Image) -> Result<(), String> {
         self.check(image)
     }
+}
+
+/// The metadata that a stopped node last knew: its log, or else its copy of the metadata in ZooKeeper.
+pub(crate) fn last_metadata<D: Disk>(disks: &[D]) -> Option<Image> {
+    if broker::has_metadata(disks) { broker::stored_metadata(disks) } else { broker::copied_metadata(disks) }
 }
 
 /// Only a warning, because the metadata does not show whether the node had an authorizer before.

@@ -6,5 +6,5 @@ mod setup;
 mod writes;
 
 pub use driver::{Request, SessionMetrics, SharedMetrics, run};
-pub use setup::{begin, prepare};
+pub use setup::{begin, prepare, read_metadata};
 pub use writes::{change, rewrite};

@@ -5,6 +5,7 @@ use crate::config::ZooKeeper;
 use crate::runtime::executor;
 use crate::zookeeper::import::read_below;
 use crate::zookeeper::session;
+use broker::Image;
 use broker::config::Settings;
 use broker::types::{Rng, Text, Uuid};
 use broker::zookeeper::{TOPIC_CONFIGS, Tree, refuse_tiered, tiered_topics};
@@ -25,6 +26,9 @@ const BEGUN: &[u8] = b"begun";
 
 /// An ephemeral lock that is held while a takeover writes.
 const TAKEOVER: &str = "/vltava/takeover";
+
+/// A running controller may replace the snapshot during a read.
+const READ_ATTEMPTS: usize = 3;
 
 const CLUSTER_ID: &str = "/cluster/id";
 
@@ -80,6 +84,22 @@ pub fn prepare(to: &ZooKeeper, settings: &Settings) -> Result<Text, String> {
         create(&client, all.map(|(path, data)| (path, data.as_bytes()))).await.map_err(describe)?;
         let (data, _) = client.get_data(CLUSTER_ID).await.map_err(describe)?;
         broker::zookeeper::cluster_id(&data).ok_or_else(|| format!("{to}: {CLUSTER_ID} has no valid cluster id"))
+    })
+}
+
+/// The cluster's current metadata. `None` if the log is damaged, which the running broker reports.
+pub fn read_metadata(to: &ZooKeeper) -> Result<Option<Image>, String> {
+    let describe = |why: String| format!("zookeeper.connect: {to}: {why}");
+    executor::block_on(async {
+        let client = connect(to).await.map_err(describe)?;
+        for _ in 0..READ_ATTEMPTS {
+            let tree =
+                read_below(&client, "", &[ROOT]).await.map_err(|error| describe(session::explain(to, &error)))?;
+            if let Some(image) = broker::metadata_in_zookeeper(&tree) {
+                return Ok(Some(image));
+            }
+        }
+        Ok(None)
     })
 }
 

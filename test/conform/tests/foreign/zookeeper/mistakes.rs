@@ -86,6 +86,33 @@ fn tiered_topics_are_refused() {
 
 #[test]
 #[ignore = "needs a ZooKeeper"]
+fn a_secured_node_starts_without_security_only_on_purpose() {
+    let zookeeper = ZooKeeper::start("downgrade");
+    let (bare, _) = zookeeper.new_broker("node");
+    let secured = format!("{bare}.secured");
+    let sasl = "security.inter.broker.protocol=SASL_PLAINTEXT\nsasl.enabled.mechanisms=PLAIN\n\
+                sasl.mechanism.inter.broker.protocol=PLAIN\nsasl.jaas.config=org.apache.kafka.common.security.plain.\
+                PlainLoginModule required username=\"root\" password=\"root\" user_root=\"root\";\n";
+    let settings = fs::read_to_string(&bare).expect("it was just written");
+    let settings = settings.replace("=PLAINTEXT:", "=SASL_PLAINTEXT:").replace("User:ANONYMOUS", "User:root");
+    fs::write(&secured, settings + sasl).expect("our own directory");
+    stop(serve_until(&secured, "is ready"));
+
+    expect(&["serve", "--config", &bare, "--dry-run"], "--remove-security");
+    let refuse = || {
+        fs::write(format!("{bare}.log"), "").expect("our own directory");
+        drop(serve_until(&bare, "--remove-security"));
+    };
+    refuse();
+    zookeeper.shell("rm node/.vltava_zookeeper_metadata");
+    refuse();
+    stop(serve_with(&bare, &["--remove-security"], "is ready"));
+    zookeeper.shell("rm node.properties.log");
+    stop(serve_until(&bare, "is ready"));
+}
+
+#[test]
+#[ignore = "needs a ZooKeeper"]
 fn a_second_takeover_imports_again() {
     let mut zookeeper = ZooKeeper::start("second-takeover");
     let (file, address) = zookeeper.node_of_kafka();
