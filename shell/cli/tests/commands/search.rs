@@ -98,6 +98,65 @@ fn keys_and_times_are_found_in_any_partition_and_order() {
     );
 }
 
+/// Writes `PARTITION:KEY=VALUE` in this order of timestamps. An empty value is a tombstone.
+fn produce(world: &World, topic: &str, records: &str) {
+    for (ms, record) in (START_MS..).zip(records.split(' ')) {
+        let [partition, key, value] = Vec::from_iter(record.split([':', '=']))[..] else { panic!("{record}") };
+        let (partition, value) = (partition.parse::<u8>().expect(record), Some(value).filter(|it| !it.is_empty()));
+        let line = json!({ "partition": partition, "timestamp": ms, "key": key, "value": value });
+        let output = world.run(&format!("produce {topic} --from-json < {line}"));
+        assert!(!output.contains("\nexit "), "{output}");
+    }
+}
+
+/// Of two partitions, murmur2 maps the keys `a` and `b` to the first, and `d`, `f` and `g` to the second.
+#[test]
+fn a_value_is_not_the_latest_if_another_partition_may_have_lost_a_later_one() {
+    let cleaner = ["log.initial.task.delay.ms=0", "log.cleaner.backoff.ms=100"];
+    let world = World::with(&["--set", cleaner[0], "--set", cleaner[1]]);
+    world.run(
+        "topic create maps --partitions 2 --config cleanup.policy=compact --config delete.retention.ms=0 \
+         --config min.cleanable.dirty.ratio=0 --config segment.ms=100",
+    );
+    // The key `d` has moved to a partition that was added.
+    produce(&world, "maps", "0:d=stale 0:a=early 1:d= 1:f=between 0:b=late");
+    // The cleaner needs two passes, and each one a new segment.
+    for filler in (0..).take_while(|_| world.run("consume maps --key d -p 1 --latest").contains("tombstone")) {
+        assert!(world.is_within_timeout(), "the tombstone is not compacted");
+        world.run(&format!("produce maps -p 1 --key filler{filler} < x"));
+    }
+    world.run("produce maps -p 1 --key g < last");
+    world.run("topic create logs --partitions 2 --config retention.ms=-1");
+    produce(&world, "logs", "0:d=stale 0:a=early 1:d=expired 1:f=between 0:b=late");
+    world.run("topic delete-records logs:1 --before 1");
+    check(
+        &world,
+        "consume maps --key d --latest
+        consume maps --key d --latest -p 0
+        consume maps --key a --latest
+        consume maps --key b --latest
+        consume logs --key d --latest
+        consume logs --key b --latest",
+        expect![[r#"
+            $ consume maps --key d --latest
+            vltava: cannot determine the latest value: maps-0 has one, but producers may now write the key elsewhere, and compaction or retention may have removed a later record of the key from maps-1. --partition 0 prints that value
+            exit 5
+            $ consume maps --key d --latest -p 0
+            stale
+            $ consume maps --key a --latest
+            early
+            warning: this is the latest value only if all producers write the key to maps-0, because compaction or retention may have removed a later record of the key from maps-1. --partition 0 skips this check
+            $ consume maps --key b --latest
+            late
+            $ consume logs --key d --latest
+            vltava: cannot determine the latest value: logs-0 has one, but producers may now write the key elsewhere, and compaction or retention may have removed a later record of the key from logs-1. --partition 0 prints that value
+            exit 5
+            $ consume logs --key b --latest
+            late
+        "#]],
+    );
+}
+
 #[test]
 fn a_lookup_skips_aborted_records_and_does_not_stop_at_an_open_transaction() {
     let world = world();

@@ -2,6 +2,7 @@
 
 mod decode;
 mod export;
+mod latest;
 mod search;
 mod share;
 
@@ -10,6 +11,7 @@ use crate::template::Template;
 use clap::Args;
 use decode::{DecodeOptions, Decoder};
 use indicatif::ProgressBar;
+use latest::Latest;
 use operations::record_json;
 use regex_lite::Regex;
 use search::{EPOCH_MS, Search, SearchOptions};
@@ -214,6 +216,7 @@ impl Consume {
             session,
             decoder: self.decoding.decoder(session).await?,
             search: self.selection.search(),
+            latest: self.selection.latest.then(Latest::default),
             consumer: session.client.consumer(self.options(session)?),
             format: self.template(),
             out: Vec::new(),
@@ -334,6 +337,8 @@ struct ConsumeLoop<'a> {
     session: &'a Session,
     decoder: Option<Decoder<'a>>,
     search: Option<Search<'a>>,
+    /// With --latest, it collects the matches instead of printing them.
+    latest: Option<Latest>,
     consumer: Consumer,
     format: Template,
     out: Vec<u8>,
@@ -412,7 +417,7 @@ impl ConsumeLoop<'_> {
             self.assigned = assigned;
         }
         self.bar.finish_and_clear();
-        self.conclude().await
+        self.conclude(topics).await
     }
 
     /// Fails if the positions have not advanced for the stall limit, since the key may be in the unread records.
@@ -435,16 +440,17 @@ impl ConsumeLoop<'_> {
     }
 
     /// At the end offsets: prints the latest value of a key, or explains an empty output.
-    async fn conclude(&mut self) -> Result<(), CliError> {
+    async fn conclude(&mut self, topics: &[Topic]) -> Result<(), CliError> {
         let command = self.command;
-        match self.search.take() {
-            Some(search) if command.selection.latest => {
-                let (partition, record) = search.latest()?;
-                self.append_selected(partition, record).await?;
-                return Ok(write_through(&self.out)?);
-            }
-            Some(search) if command.is_key_lookup() && self.records == 0 => return Err(search.not_found()),
-            Some(_) | None => {}
+        let search = self.search.take();
+        if let Some((latest, topic)) = self.latest.take().zip(topics.first())
+            && let Some((partition, record)) = latest.value(self.session, topic, &self.ends).await?
+        {
+            self.append_selected(&partition, record).await?;
+            return Ok(write_through(&self.out)?);
+        }
+        if let Some(search) = search.filter(|_| command.is_key_lookup() && self.records == 0) {
+            return Err(search.not_found());
         }
         let has_start =
             command.from_beginning || command.from_end || command.offset.is_some() || command.group.is_some();
@@ -570,11 +576,13 @@ impl ConsumeLoop<'_> {
     async fn append_selected(&mut self, partition: &TopicPartition, record: &ConsumedRecord) -> Result<(), CliError> {
         // Without --max-messages, the bar's total counts all records.
         let skipped_step = self.command.max_messages.is_none().into();
-        if let Some(search) = &mut self.search
-            && !search.selects(partition, record, self.decoder.as_mut()).await?
-        {
-            self.bar.inc(skipped_step);
-            return Ok(());
+        if let Some(search) = &mut self.search {
+            let is_match = search.matches(partition, record, self.decoder.as_mut()).await?;
+            self.latest.iter_mut().for_each(|latest| latest.observe(partition.1, record, is_match));
+            if !is_match || self.latest.is_some() {
+                self.bar.inc(skipped_step);
+                return Ok(());
+            }
         }
         let Some(decoder) = &mut self.decoder else {
             self.append(partition, record);

@@ -7,9 +7,7 @@ use super::decode::Decoder;
 use base64ct::{Base64, Encoding};
 use clap::{ArgGroup, Args};
 use serde_json::Value;
-use std::collections::BTreeMap;
 use terminal::error::CliError;
-use terminal::output::{name, some};
 use terminal::selectors::moment;
 use vltava_client::{Bytes, ConsumedRecord, Timestamp, TopicPartition};
 
@@ -29,7 +27,7 @@ pub struct SearchOptions {
     /// The same for a binary key
     #[arg(long, value_name = "BASE64", value_parser = base64)]
     key_base64: Option<Bytes>,
-    /// Print only the key's latest value; the exit code is 4 if it is deleted
+    /// Print only the key's latest value; the exit code is 4 if it is deleted, and 5 if it cannot be determined
     #[arg(long, requires = "any_key", conflicts_with_all = ["from_end", "max_messages", "field", "matching", "idle_ms"])]
     pub latest: bool,
     /// Print records from this time on: 2026-11-26T10:00 (UTC), epoch milliseconds, or -90m
@@ -63,7 +61,6 @@ impl SearchOptions {
             options: self,
             key_json: self.key.as_deref().and_then(|key| serde_json::from_str(key).ok()),
             has_encoded_keys: false,
-            newest: BTreeMap::new(),
         })
     }
 }
@@ -73,19 +70,16 @@ pub struct Search<'a> {
     key_json: Option<Value>,
     /// Whether a key that was not decoded began like one with a schema id.
     has_encoded_keys: bool,
-    /// With `--latest`, the last match in each partition.
-    newest: BTreeMap<TopicPartition, ConsumedRecord>,
 }
 
 impl Search<'_> {
-    /// Whether to print the record now.
-    pub async fn selects(
+    pub async fn matches(
         &mut self,
         partition: &TopicPartition,
         record: &ConsumedRecord,
         decoder: Option<&mut Decoder<'_>>,
     ) -> Result<bool, CliError> {
-        let SearchOptions { since, until, latest, .. } = *self.options;
+        let SearchOptions { since, until, .. } = *self.options;
         if since.is_some_and(|since| record.timestamp < since) || until.is_some_and(|until| record.timestamp >= until) {
             return Ok(false);
         }
@@ -98,37 +92,12 @@ impl Search<'_> {
                 return Ok(false);
             }
         }
-        if latest {
-            self.newest.insert(partition.clone(), record.clone());
-        }
-        Ok(!latest)
+        Ok(true)
     }
 
     /// A string may be given without its quotes.
     fn is_decoded_key(&self, key: &Value) -> bool {
         self.key_json.as_ref() == Some(key) || key.as_str() == self.options.key.as_deref()
-    }
-
-    /// Offsets order the records of one partition, and only timestamps those of several.
-    pub fn latest(&self) -> Result<(&TopicPartition, &ConsumedRecord), CliError> {
-        let newest = self.newest.iter().max_by_key(|(_, record)| record.timestamp);
-        let (partition, record) = newest.ok_or_else(|| self.not_found())?;
-        let partitions = some(self.newest.keys().map(name));
-        if self.newest.values().any(|other| other.timestamp == record.timestamp && other.value != record.value) {
-            return Err(CliError::unknown(format!(
-                "the key is in {partitions}, and its latest values have the same timestamp: list them without --latest"
-            )));
-        }
-        if self.newest.len() > 1 {
-            eprintln!("warning: the key is in {partitions}; {} has the latest timestamp", name(partition));
-        }
-        if record.value.is_none() {
-            let (offset, partition) = (record.offset, name(partition));
-            return Err(CliError::missing(format!(
-                "the key was deleted by a tombstone at offset {offset} of {partition}"
-            )));
-        }
-        Ok((partition, record))
     }
 
     pub fn not_found(&self) -> CliError {
