@@ -131,6 +131,13 @@ pub mod batches {
     pub use client::{ProducerEpoch, ProducerId, Sequence};
 }
 
+/// Requests for `Client::call_admin`, which can send them to a chosen broker. Not part of this crate's stable API.
+#[doc(hidden)]
+pub mod requests {
+    pub use client::Admin;
+    pub use client::admin::DescribeAcls;
+}
+
 /// Kerberos, shared with Vltava's broker. Not part of this crate's stable API.
 #[doc(hidden)]
 pub mod kerberos {

@@ -29,12 +29,16 @@ pub struct Snapshot {
     /// The iterations of each mechanism.
     pub users: BTreeMap<Text, BTreeMap<Text, i32>>,
     pub acls: BTreeSet<Acl>,
+    /// Without an authorizer, a broker does not list the ACLs that it may still store.
+    pub hides_acls: bool,
     pub authorizer: Authorizer,
-    /// `super.users` is set, but Kafka does not report its value.
+    /// `super.users` may be set, but Kafka does not report its value, or the caller may not describe a broker.
     pub hides_super_users: bool,
     pub quotas: BTreeMap<Entity, Limits>,
     pub compatibility: Option<String>,
     pub subjects: BTreeMap<Text, SubjectState>,
+    /// Whether ACLs may hide subjects from the caller.
+    pub hides_subjects: bool,
     /// The settings that are set but that a manifest cannot hold, such as sensitive ones.
     pub omitted: Vec<String>,
 }

@@ -1,7 +1,7 @@
 //! `vltava apply`, `diff` and `export`: manage a cluster's resources with YAML manifests.
 
 use clap::Args;
-use manifest::{Allowance, Caller, Cluster, Manifest, Options, Plan, Risk, Section, Selector};
+use manifest::{Allowance, Caller, Cluster, Manifest, Options, Plan, Section, Selector};
 use serde_json::json;
 use std::path::{Path, PathBuf};
 use terminal::error::CliError;
@@ -21,6 +21,7 @@ const EXIT_REFUSED: i32 = 7;
 ///
 /// A manifest declares topics, ACLs, quotas, users, schemas and cluster defaults; `vltava export` prints one. Nothing is
 /// deleted without --prune, and nothing changes if any change is refused. After an interruption, run it again.
+/// It waits until the cluster shows the result, and exits with 5 if it cannot read that, as after a lockout.
 ///
 /// In a manifest, names are always text, even `no` or `010`. In an ACL, a trailing `*` makes a prefix, unless you write
 /// `{exact: NAME}`. Anchors, `<<` and several documents work, and top-level keys that start with `x-` are ignored.
@@ -166,10 +167,6 @@ impl Apply {
         }
         session.connection.admit("`apply`", Effect::Destructive)?;
         cluster.execute(plan).await.map_err(with("the plan may be partly applied, and the next run continues it"))?;
-        // The caller may no longer be able to read the result.
-        if plan.has_risk(Risk::Lockout) {
-            return Ok(());
-        }
         cluster.verify(manifest, options).await.map_err(with("all changes were accepted"))
     }
 }

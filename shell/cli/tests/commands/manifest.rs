@@ -273,6 +273,48 @@ fn a_secured_node_applies_its_manifest_and_hidden_topics_are_not_absent() {
 }
 
 #[test]
+fn what_cannot_be_read_is_neither_verified_nor_empty() {
+    let mut node = Node::started(&[PLAIN, AUTHORIZER]);
+    node.write(
+        "m.yaml",
+        "users: {bob: {password: {env: PASSWORD_ALICE}}}\nacls:
+- {principal: alice, allow: [alter, describe], cluster: kafka-cluster}",
+    );
+    node.run(&format!("PASSWORD_ALICE=secret vltava apply m.yaml {AS_ROOT}"));
+    node.write("none.yaml", "{users: {}, acls: [], schemas: {}}\n...\n");
+    check(
+        &node,
+        "vltava diff none.yaml --prune users --allow delete:bob $ALICE
+        vltava diff none.yaml --prune schemas $ALICE
+        vltava apply none.yaml --prune acls --allow lockout --timeout 5 $ALICE >/dev/null",
+        expect![[r#"
+            $ vltava diff none.yaml --prune users --allow delete:bob $ALICE
+            - user bob (SCRAM-SHA-256, SCRAM-SHA-512)
+                allowed: the credentials cannot be recovered
+                refused: the cluster hides super.users, so the nodes may use these credentials; needs --allow lockout:bob
+            planned 1 change to the cluster at BROKER
+            exit 7
+            $ vltava diff none.yaml --prune schemas $ALICE
+            note: subjects that this principal may not read are not pruned
+            no changes to the cluster at BROKER
+            $ vltava apply none.yaml --prune acls --allow lockout --timeout 5 $ALICE >/dev/null
+            vltava: cannot verify the result: listing ACLs: the principal is not authorized for this cluster operation (CLUSTER_AUTHORIZATION_FAILED); check the principal's ACLs with `vltava acl why`; all changes were accepted
+            exit 5
+        "#]],
+    );
+    node.start(&[PLAIN]);
+    check(
+        &node,
+        "vltava diff none.yaml --prune acls $ROOT",
+        expect![[r#"
+            $ vltava diff none.yaml --prune acls $ROOT
+            note: the cluster has no authorizer, so any stored ACLs cannot be listed or pruned
+            no changes to the cluster at BROKER
+        "#]],
+    );
+}
+
+#[test]
 fn nodes_apply_together_and_are_ready_only_afterwards() {
     let (mut nodes, peers) = ([(); 3].map(|()| Node::new()), [(); 3].map(|()| free_address()));
     let environments = [0, 1, 2].map(|id: usize| {

@@ -1,14 +1,14 @@
 //! Describes a cluster as a manifest, and lists what that lacks.
 
-use super::registry::{Response, subject_state, unless_missing};
+use super::registry::{Response, may_hide_subjects, subject_state, unless_missing};
 use super::{Cluster, Result};
 use crate::model::{
     DEFAULT_ITERATIONS, Manifest, Registration, SchemaVersion, Secret, Subject, Topic, User, entity_label,
 };
 use crate::selection::{Section, Selector};
 use operations::schemas::{Error, RegistryClient, SubjectVersion, Version};
-use std::collections::{BTreeMap, BTreeSet};
-use vltava_client::{AclFilter, ErrorCode, Text};
+use std::collections::BTreeMap;
+use vltava_client::{ErrorCode, Text};
 
 #[derive(Default)]
 pub struct Export {
@@ -57,18 +57,18 @@ impl Cluster {
         }
         omitted.extend(snapshot.omitted);
         if has(Section::Users) {
-            let users = self.client.users().await.map_err(self.context("listing users"))?;
+            let users = self.users(node).await?;
             let selected = users.iter().filter(|(name, _)| selects(Section::Users, name));
             manifest.users.extend(selected.map(|(name, stored)| (name.clone(), user(name, stored))));
         }
         if has(Section::Quotas) {
-            let quotas = self.client.quotas().await.map_err(self.context("listing quotas"))?;
+            let quotas = self.quotas(node).await?;
             manifest.quotas.extend(
                 quotas.into_iter().filter(|it| !it.1.is_empty() && selects(Section::Quotas, &entity_label(&it.0))),
             );
         }
         if has(Section::Acls) {
-            match self.client.acls(AclFilter::default()).await {
+            match self.acls(node, None).await {
                 Err(error) if error.code() == Some(ErrorCode::SECURITY_DISABLED) => {
                     manifest.sections.retain(|it| *it != Section::Acls)
                 }
@@ -78,7 +78,7 @@ impl Cluster {
         }
         if let Some(registry) = self.registry.as_ref().filter(|_| has(Section::Schemas)) {
             let failed = |error: Error| error.during("reading the schema registry");
-            if may_hide_subjects(registry, self.probes().await?).await.map_err(failed)? {
+            if may_hide_subjects(registry, self.probes(node).await?).await.map_err(failed)? {
                 omitted.push("any subjects that this principal may not read".to_owned());
             }
             export.add_subjects(registry, &|name| selects(Section::Schemas, name)).await.map_err(failed)?;
@@ -124,20 +124,6 @@ async fn versions(registry: &RegistryClient, subject: &str, numbers: &[i32]) -> 
         versions.push(SchemaVersion { definition, pinned: Some(Registration { id, version }) });
     }
     Ok(Some(versions))
-}
-
-/// Vltava's registry authorizes a subject by the ACLs of its topic, and those of the topic `:subject:NAME`.
-async fn may_hide_subjects(registry: &RegistryClient, probes: Option<BTreeSet<Text>>) -> Response<bool> {
-    let Some(probes) = probes else { return Ok(true) };
-    for name in probes {
-        let subject = name.strip_prefix(":subject:").map_or_else(|| format!("{name}-value"), str::to_owned);
-        match registry.versions(&subject, false).await {
-            Err(Error::Refused { status: 403, .. }) => return Ok(true),
-            Ok(_) | Err(Error::Refused { status: 400..500, .. } | Error::Invalid(_)) => {}
-            Err(error) => return Err(error),
-        }
-    }
-    Ok(false)
 }
 
 fn user(name: &str, stored: &BTreeMap<Text, i32>) -> User {

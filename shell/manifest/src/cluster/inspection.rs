@@ -1,18 +1,22 @@
 //! Takes a snapshot. It reads only the sections in use, so a team needs no permissions beyond its own resources.
+//!
+//! Brokers learn of a change at different times, so every snapshot comes from the same broker. Otherwise a `diff` could list what
+//! an `apply` has just verified.
 
 use super::batches::{self, DescribeConfigs, TOPICS_MAX};
 use super::{Cluster, Result};
-use crate::model::Manifest;
+use crate::model::{Entity, Limits, Manifest};
 use crate::plan::Options;
 use crate::selection::Section;
 use crate::settings;
 use crate::snapshot::{Snapshot, TopicState};
 use metadata::config::ResourceKind;
-use operations::error::{OperationError, is_denial};
-use std::collections::BTreeSet;
+use operations::error::{Kind, OperationError, is_denial};
+use std::collections::{BTreeMap, BTreeSet};
 use vltava_client::batches::DescribeTopics;
+use vltava_client::requests::{Admin, DescribeAcls};
 use vltava_client::{
-    AclFilter, AclPattern, AclResource, ConfigSource, Error, ErrorCode, NodeId, Resource, Target, Text, Topic,
+    Acl, AclFilter, AclPattern, AclResource, ConfigSource, Error, ErrorCode, NodeId, Resource, Target, Text, Topic,
 };
 
 /// A name that is unlikely to have an ACL of its own.
@@ -31,7 +35,7 @@ impl Cluster {
         if let Some(name) = denied.iter().find(|it| is_needed(it) && !snapshot.is_internal(it)).or(hidden.as_ref()) {
             let why =
                 format!("this principal needs Describe and DescribeConfigs on topic {name}: see `vltava acl why`");
-            return Err(OperationError::failed(why));
+            return Err(OperationError { kind: Kind::Denied, ..OperationError::failed(why) });
         }
         if has_defaults {
             self.read_defaults(node, &mut snapshot).await?;
@@ -40,19 +44,21 @@ impl Cluster {
             snapshot.is_partial = !denied.is_empty() || self.may_hide_topics(node).await?;
         }
         if needs(Section::Users, manifest.users.is_empty()) {
-            snapshot.users = self.client.users().await.map_err(self.context("listing users"))?;
+            snapshot.users = self.users(node).await?;
         }
         if needs(Section::Quotas, manifest.quotas.is_empty()) {
-            snapshot.quotas.extend(self.client.quotas().await.map_err(self.context("listing quotas"))?);
+            snapshot.quotas.extend(self.quotas(node).await?);
         }
         if needs(Section::Acls, manifest.acls.is_empty()) {
-            match self.client.acls(AclFilter::default()).await {
-                Err(error) if manifest.acls.is_empty() && error.code() == Some(ErrorCode::SECURITY_DISABLED) => {}
+            match self.acls(node, None).await {
+                Err(error) if manifest.acls.is_empty() && error.code() == Some(ErrorCode::SECURITY_DISABLED) => {
+                    snapshot.hides_acls = true;
+                }
                 acls => snapshot.acls.extend(acls.map_err(self.context("listing ACLs"))?),
             }
         }
         if manifest.needs_registry(options) {
-            self.read_subjects(manifest, options, &mut snapshot).await?;
+            self.read_subjects(node, manifest, options, &mut snapshot).await?;
         }
         Ok(snapshot)
     }
@@ -60,8 +66,8 @@ impl Cluster {
     /// Chooses the broker to read from, and starts a snapshot with its settings.
     pub(super) async fn read_broker(&self) -> Result<(NodeId, Snapshot)> {
         let overview = self.client.overview_of(Vec::new()).await.map_err(self.context("describing the cluster"))?;
-        let mut nodes = overview.brokers.iter().map(|it| it.node);
-        let node = nodes.find(|it| self.node.is_none_or(|own| own == *it));
+        // Kafka lists its brokers in a random order.
+        let node = overview.brokers.iter().map(|it| it.node).filter(|it| self.node.is_none_or(|own| own == *it)).min();
         let node = node.ok_or_else(|| OperationError::failed("the broker has not joined its cluster yet"))?;
         let configs = unless_denied(self.client.configs(Resource::Broker(node.to_string().into())).await);
         let configs = configs.map_err(self.context("describing a broker"))?.unwrap_or_default();
@@ -71,7 +77,8 @@ impl Cluster {
         authorizer.allows_unnamed |=
             configs.is_empty() || find("allow.everyone.if.no.acl.found").is_some_and(|it| it.value.is_none());
         let registry_topic = find("vltava.schema.registry.topic").and_then(|it| it.value.clone());
-        let hides_super_users = find("super.users").is_some_and(|it| it.value.is_none() && it.sensitive);
+        let hides_super_users =
+            configs.is_empty() || find("super.users").is_some_and(|it| it.value.is_none() && it.sensitive);
         Ok((
             node,
             Snapshot {
@@ -148,18 +155,17 @@ impl Cluster {
 
     /// Brokers silently leave unauthorized topics out of a listing, but refuse a request that names one.
     pub(super) async fn may_hide_topics(&self, node: NodeId) -> Result<bool> {
-        let Some(mut names) = self.probes().await? else { return Ok(true) };
+        let Some(mut names) = self.probes(node).await? else { return Ok(true) };
         names.retain(|it| metadata::names::validate_topic(it).is_ok());
         Ok(self.first_hidden(node, &Vec::from_iter(names)).await?.is_some())
     }
 
     /// A name for each topic pattern of the ACLs, and one for the other topics. `None` if the ACLs are hidden.
-    pub(super) async fn probes(&self) -> Result<Option<BTreeSet<Text>>> {
-        let acls =
-            match self.client.acls(AclFilter { resource: Some(AclResource::Topic), ..AclFilter::default() }).await {
-                Err(error) if error.code() == Some(ErrorCode::SECURITY_DISABLED) => return Ok(Some(BTreeSet::new())),
-                acls => unless_denied(acls).map_err(self.context("listing ACLs"))?,
-            };
+    pub(super) async fn probes(&self, node: NodeId) -> Result<Option<BTreeSet<Text>>> {
+        let acls = match self.acls(node, Some(AclResource::Topic)).await {
+            Err(error) if error.code() == Some(ErrorCode::SECURITY_DISABLED) => return Ok(Some(BTreeSet::new())),
+            acls => unless_denied(acls).map_err(self.context("listing ACLs"))?,
+        };
         Ok(acls.map(|acls| {
             let names = acls.into_iter().map(|it| match it.pattern {
                 AclPattern::Literal => it.name,
@@ -178,6 +184,26 @@ impl Cluster {
             }
         }
         Ok(None)
+    }
+
+    pub(super) async fn users(&self, node: NodeId) -> Result<BTreeMap<Text, BTreeMap<Text, i32>>> {
+        let users = self.client.call_admin(Target::Node(node), Admin::describe_users(), self.timeout).await;
+        let users = users.map_err(self.context("listing users"))?.into_iter();
+        Ok(users.map(|(name, all)| (name, all.into_iter().map(|it| (it.0.name().into(), it.1)).collect())).collect())
+    }
+
+    pub(super) async fn quotas(&self, node: NodeId) -> Result<Vec<(Entity, Limits)>> {
+        let quotas = self.client.call_admin(Target::Node(node), Admin::describe_quotas(), self.timeout).await;
+        quotas.map_err(self.context("listing quotas"))
+    }
+
+    pub(super) async fn acls(
+        &self,
+        node: NodeId,
+        resource: Option<AclResource>,
+    ) -> std::result::Result<Vec<Acl>, Error> {
+        let request = DescribeAcls(AclFilter { resource, ..AclFilter::default() });
+        self.client.call_admin(Target::Node(node), request, self.timeout).await
     }
 
     pub(super) async fn metadata(&self, node: NodeId, names: Option<Vec<Text>>) -> Result<Vec<Topic>> {

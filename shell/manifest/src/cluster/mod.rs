@@ -11,7 +11,7 @@ pub use export::Export;
 use crate::model::Manifest;
 use crate::plan::{Options, Plan};
 use crate::snapshot::Caller;
-use operations::error::OperationError;
+use operations::error::{Kind, OperationError};
 use operations::schemas::RegistryClient;
 use operations::text::some;
 use std::time::{Duration, Instant};
@@ -27,7 +27,7 @@ pub struct Cluster {
     pub bootstrap: String,
     pub registry: Option<RegistryClient>,
     pub caller: Caller,
-    /// The broker whose topics are read, or any.
+    /// The broker that is read, or the one with the lowest id.
     pub node: Option<NodeId>,
     /// For each request, and for the next change to become visible.
     pub timeout: Duration,
@@ -43,13 +43,23 @@ impl Cluster {
     }
 
     /// Waits until the cluster matches the manifest. Brokers learn of changes asynchronously, and another client may
-    /// have made different ones.
+    /// have made different ones. The error is [`Kind::Unknown`] if the result cannot be read.
     pub async fn verify(&self, manifest: &Manifest, options: &Options) -> Result<()> {
         let options = Options { resets_passwords: false, ..options.clone() };
         let (mut deadline, mut fewest) = (Instant::now() + self.timeout, usize::MAX);
         loop {
             let started = Instant::now();
-            let plan = self.plan(manifest, &options).await?;
+            let plan = match self.plan(manifest, &options).await {
+                Ok(plan) => plan,
+                // The broker may have a new denial, but not yet the grants that were created after it.
+                Err(error) if error.kind == Kind::Denied && started < deadline => {
+                    tokio::time::sleep(VERIFY_INTERVAL).await;
+                    continue;
+                }
+                Err(error) => {
+                    return Err(OperationError::unknown(format!("cannot verify the result: {}", error.message)));
+                }
+            };
             if plan.is_empty() {
                 return Ok(());
             }

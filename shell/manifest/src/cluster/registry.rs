@@ -7,6 +7,8 @@ use crate::selection::Section;
 use crate::snapshot::{Snapshot, SubjectState};
 use operations::error::OperationError;
 use operations::schemas::{Definition, Error, RegistryClient, Setting, in_context_of};
+use std::collections::BTreeSet;
+use vltava_client::{NodeId, Text};
 
 const INVALID_SCHEMA: u32 = 42201;
 const REFERENCE_EXISTS: u32 = 42206;
@@ -20,6 +22,7 @@ impl Cluster {
 
     pub(super) async fn read_subjects(
         &self,
+        node: NodeId,
         manifest: &Manifest,
         options: &Options,
         snapshot: &mut Snapshot,
@@ -31,6 +34,7 @@ impl Cluster {
         if options.prunes_any(Section::Schemas) {
             let names = registry.subjects(false).await.map_err(failed)?;
             snapshot.subjects.extend(names.into_iter().map(|name| (name.into(), SubjectState::default())));
+            snapshot.hides_subjects = may_hide_subjects(registry, self.probes(node).await?).await.map_err(failed)?;
         }
         for (name, subject) in &manifest.schemas {
             let state = subject_state(registry, name, &subject.versions).await;
@@ -95,6 +99,20 @@ pub(super) async fn subject_state(
         state.matches.push(found);
     }
     Ok(state)
+}
+
+/// Vltava's registry authorizes a subject by the ACLs of its topic, and those of the topic `:subject:NAME`.
+pub(super) async fn may_hide_subjects(registry: &RegistryClient, probes: Option<BTreeSet<Text>>) -> Response<bool> {
+    let Some(probes) = probes else { return Ok(true) };
+    for name in probes {
+        let subject = name.strip_prefix(":subject:").map_or_else(|| format!("{name}-value"), str::to_owned);
+        match registry.versions(&subject, false).await {
+            Err(Error::Refused { status: 403, .. }) => return Ok(true),
+            Ok(_) | Err(Error::Refused { status: 400..500, .. } | Error::Invalid(_)) => {}
+            Err(error) => return Err(error),
+        }
+    }
+    Ok(false)
 }
 
 /// The registry decides which texts are the same schema.

@@ -21,6 +21,9 @@ pub(super) fn acls(plan: &mut Plan, inputs: Inputs<'_>) {
     if !kept.is_empty() {
         plan.notes.push(format!("undeclared ACLs stay without `--prune acls`: {}", kept.len()));
     }
+    if actual.hides_acls {
+        plan.notes.push("the cluster has no authorizer, so any stored ACLs cannot be listed or pruned".to_owned());
+    }
     if created.is_empty() && deleted.is_empty() {
         return;
     }

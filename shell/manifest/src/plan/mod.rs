@@ -138,10 +138,6 @@ impl Plan {
         self.changes.is_empty()
     }
 
-    pub fn has_risk(&self, risk: Risk) -> bool {
-        self.changes.iter().flat_map(|it| &it.hazards).any(|it| it.risk == risk)
-    }
-
     /// Drops the refused changes and those that depend on them, and returns the refusals. ACLs stay, because part of them
     /// could expose data.
     pub fn skip_refused(&mut self) -> Vec<String> {

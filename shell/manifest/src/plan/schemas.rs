@@ -52,6 +52,9 @@ pub(super) fn subjects(plan: &mut Plan, inputs: Inputs<'_>) {
             plan.add(Section::Schemas, name, Action::Conflict(why.to_owned()));
         }
     }
+    if actual.hides_subjects {
+        plan.notes.push("subjects that this principal may not read are not pruned".to_owned());
+    }
     let referenced = desired.schemas.iter().flat_map(|(name, subject)| {
         subject.versions.iter().flat_map(|it| &it.definition.references).map(|it| in_context_of(name, &it.subject))
     });

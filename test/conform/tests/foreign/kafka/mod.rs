@@ -1,4 +1,7 @@
-//! Runs the Rust client's tests against Apache Kafka: one node, three nodes, and a node with TLS and SASL.
+//! Runs the Rust client's tests against Apache Kafka: one node, three nodes, and a node with TLS and SASL. Also runs the
+//! console and manifests against it.
+
+mod manifests;
 
 use crate::security_setup::{certificates, clients, free, settings, suite, write};
 use conform_suite::client_suite;
