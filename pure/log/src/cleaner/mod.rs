@@ -275,7 +275,7 @@ impl<D: Disk> CleanJob<D> {
 
     fn corrupt(&self, header: &Header, why: record::Invalid) -> Error {
         Error::Corrupt {
-            path: self.disk.describe(&self.identity.folder).into(),
+            path: self.disk.describe(&self.identity.folder),
             position: 0,
             why: format!("the batch at offset {}: {why}", header.base_offset),
         }
