@@ -176,6 +176,11 @@ impl<D: Disk> Replica<D> {
         self.awaits_start_checkpoint
     }
 
+    /// The next tick requests another, so that a lasting failure is not retried in a loop.
+    pub fn start_checkpoint_failed(&mut self) {
+        self.awaits_start_checkpoint = false;
+    }
+
     /// A checkpoint has this log start offset. Returns a later one that still needs its own.
     pub fn start_checkpointed(&mut self, start: Offset) -> Option<Offset> {
         self.log.iter_mut().for_each(|log| log.set_checkpointed_start(start));

@@ -88,7 +88,8 @@ impl<D: Disk> Replica<D> {
     #[must_use]
     pub fn next_tick(&self, now: Now) -> Option<Instant> {
         let log = self.log.as_ref().ok()?;
-        if self.was_full_recently(now.at) || self.needs_sync(now.at) || !self.is_isr_settled() {
+        let needs_checkpoint = !self.awaits_start_checkpoint && log.durable_start_offset() < log.start_offset();
+        if needs_checkpoint || self.was_full_recently(now.at) || self.needs_sync(now.at) || !self.is_isr_settled() {
             return Some(now.at);
         }
         let is_unsynced = !self.syncing && log.synced_offset() < log.end_offset();

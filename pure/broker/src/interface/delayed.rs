@@ -20,7 +20,7 @@ pub(crate) enum Wait {
     /// A DeleteRecords request that waits for the followers.
     LogStart { partition: TopicPartition, offset: Offset, until: Instant },
     /// A ListOffsets result that reveals the log start offset `start`, and waits for its checkpoint.
-    DurableStart { partition: TopicPartition, start: Offset, listed: Box<Outcome> },
+    DurableStart { partition: TopicPartition, start: Offset, listed: Box<Outcome>, until: Instant },
     /// A command that a coordinator holds (a join, a sync) or whose records are not committed yet.
     Coordinator,
     /// A share fetch that waits for records.

@@ -2,7 +2,7 @@
 
 use crate::coordinators;
 use crate::interface::Message;
-use crate::interface::operation::ShardOp;
+use crate::interface::operation::{Outcome, ShardOp};
 use crate::interface::rpc::{Rpc, RpcChannel, RpcError, decode_result};
 use crate::membership;
 use crate::replicas;
@@ -35,8 +35,9 @@ impl Shard {
                     }
                 }
                 replicas::Event::AwaitsStartCheckpoint { partition, start } => {
-                    self.run_internal(ShardOp::AwaitPacedCheckpoint, move |shard, _| {
-                        shard.replicas.start_checkpointed(&mut shard.context, partition, start);
+                    self.run_internal(ShardOp::AwaitPacedCheckpoint, move |shard, outcome| {
+                        let stored = matches!(outcome, Outcome::Changed).then_some(start);
+                        shard.replicas.start_checkpointed(&mut shard.context, partition, stored);
                     });
                 }
                 replicas::Event::AwaitsPurgeCheckpoint(partition) => {

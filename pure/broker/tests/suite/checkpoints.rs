@@ -4,7 +4,7 @@ use crate::brokers::Brokers;
 use crate::control_shard::start;
 use crate::directories::{create, fetch_from, produce};
 use crate::share_partitions::queue::alter_configs;
-use log::Disk;
+use log::{Disk, ErrorKind, Fault, Operation};
 use metadata::config::ResourceKind::Topic;
 use types::ErrorCode;
 use wire::{DeleteRecordsRequest, FetchRequest, ListOffsetsRequest};
@@ -94,9 +94,18 @@ fn a_log_start_offset_is_reported_only_once_a_kill_cannot_undo_it() {
         brokers.send(lister, 7, &list);
         assert!(brokers.is_waiting(lister), "the offset is not durable");
         assert_eq!(fetched(&mut brokers), 0);
+        brokers.sleep_ms(3000);
+        let timed_out = brokers.take::<ListOffsetsRequest>(lister, 7).topics[0].partitions[0].error_code;
+        assert_eq!(timed_out, ErrorCode::OFFSET_NOT_AVAILABLE);
 
+        // The held checkpoint fails, and the next one succeeds.
+        brokers.send(lister, 7, &list);
+        let (operation, path, kind) = (Operation::Change, ".vltava_state".to_owned(), ErrorKind::TooManyFiles);
+        brokers.disks[0][0].inject(Fault { operation, path, kind, after: 0, times: u32::MAX, torn_bytes: 0 });
         brokers.release_jobs();
-        brokers.sleep_ms(100);
+        assert!(brokers.is_waiting(lister), "a failed checkpoint does not count");
+        brokers.disks[0][0].clear_faults();
+        brokers.sleep_ms(1900);
         assert_eq!(brokers.take::<ListOffsetsRequest>(lister, 7).topics[0].partitions[0].offset, 1);
         assert_eq!(fetched(&mut brokers), 1);
         brokers.restart(1, &[0]);

@@ -157,13 +157,15 @@ impl Replicas {
                         .plus_ms(context.settings.unsigned(setting!("remote.list.offsets.request.timeout.ms")));
                     self.read_remote(context, partition, op, until, to)
                 }
-                PartitionOp::ListOffset { spec, .. } | PartitionOp::ListSegmentOffsets { spec, .. }
+                PartitionOp::ListOffset { spec, isolation, .. }
+                | PartitionOp::ListSegmentOffsets { spec, isolation, .. }
                     if let Some(log) = replica.log().filter(|log| log.durable_start_offset() < log.start_offset())
-                        && spec != OffsetSpec::Latest =>
+                        && spec != OffsetSpec::Latest
+                        && isolation != Isolation::LogEnd =>
                 {
                     let start = log.start_offset();
                     let listed = self.perform_immediate(context, partition, op);
-                    self.hold_until_durable(context, (partition, start), listed, to)
+                    self.release_listed(context, (partition, start), listed, to)
                 }
                 PartitionOp::Produce { records, acknowledge, claim } if claim != Claim::None => {
                     self.produce_in_transaction(context, partition, (records, acknowledge, to), claim)

@@ -12,6 +12,8 @@ use types::{ErrorCode, Instant, Offset, TopicPartition};
 
 /// How often a DeleteRecords request checks the followers. Polling also notices a changed ISR or leader.
 const LOG_START_POLL_MS: u64 = 20;
+/// After this wait for a checkpoint, ListOffsets fails with a retriable error, so that a stalled disk does not block its connection.
+const DURABLE_START_WAIT_MS: u64 = 2_000;
 
 impl Replicas {
     /// Marks a partition that may have fired waiters, or need a sync or maintenance.
@@ -84,8 +86,9 @@ impl Replicas {
                 context.cancel_timer(deadline, Deadline::Waiter(waiter));
                 if code.is_ok() { Outcome::Produced(appended) } else { Outcome::refused(code, "") }
             }
-            Wait::DurableStart { partition, start, listed } => {
-                let outcome = self.hold_until_durable(context, (partition, start), *listed, to);
+            Wait::DurableStart { partition, start, listed, until } => {
+                context.cancel_timer(until, Deadline::Waiter(waiter));
+                let outcome = self.hold_until_durable(context, (partition, start), (*listed, until), to);
                 return context.reply(to, outcome);
             }
             Wait::Warm { .. }
@@ -101,13 +104,30 @@ impl Replicas {
         context.done.push((to, outcome));
     }
 
-    /// Returns `listed` once a crash can no longer lower the log start offset below `start`. Reporting the checkpointed offset
-    /// instead would send a consumer to records that it cannot read.
-    pub(super) fn hold_until_durable(
+    /// Returns a client's ListOffsets result, after a checkpoint if it reveals a log start offset that has none.
+    pub(super) fn release_listed(
         &mut self,
         context: &mut Context,
         (partition, start): (TopicPartition, Offset),
         listed: Outcome,
+        to: ReplyTo,
+    ) -> Poll<Outcome> {
+        let reveals_start = matches!(&listed, Outcome::Listed(found) if found.offset == start)
+            || matches!(&listed, Outcome::SegmentOffsets(offsets) if offsets.contains(&start));
+        if !reveals_start {
+            return Ready(listed);
+        }
+        let until = context.now.at.plus_ms(DURABLE_START_WAIT_MS);
+        self.hold_until_durable(context, (partition, start), (listed, until), to)
+    }
+
+    /// Returns `listed` once a crash can no longer lower the log start offset below `start`. Reporting the checkpointed offset
+    /// instead would send a consumer to records that it cannot read.
+    fn hold_until_durable(
+        &mut self,
+        context: &mut Context,
+        (partition, start): (TopicPartition, Offset),
+        (listed, until): (Outcome, Instant),
         to: ReplyTo,
     ) -> Poll<Outcome> {
         let leader = self.table.leader(partition);
@@ -119,7 +139,8 @@ impl Replicas {
         }
         let waiter = context.next_id();
         replica.watch(Isolation::HighWatermark, waiter);
-        let wait = Wait::DurableStart { partition, start, listed: Box::new(listed) };
+        let wait = Wait::DurableStart { partition, start, listed: Box::new(listed), until };
+        context.set_timer(until, Deadline::Waiter(waiter));
         context.waits.insert(waiter, Waiting { to, wait });
         self.checkpoint_start(partition);
         Pending
@@ -141,6 +162,11 @@ impl Replicas {
             self.work.remote_waiters.remove(&(partition, waiter));
             let outcome = self.read_remote(context, partition, op, until, to);
             return context.reply(to, outcome);
+        }
+        if let Wait::DurableStart { partition, .. } = wait {
+            self.cancel(partition, waiter);
+            let message = "the log start offset is not checkpointed yet";
+            return context.done.push((to, Outcome::refused(ErrorCode::OFFSET_NOT_AVAILABLE, message)));
         }
         if let Wait::LogStart { partition, offset, until } = wait {
             let outcome = self.perform_partition(context, partition, PartitionOp::AwaitLogStart { offset, until }, to);
@@ -175,11 +201,10 @@ impl Replicas {
     ) {
         for (waiter, waiting) in context.waits.take_call(shard, call) {
             match waiting.wait {
-                Wait::Produce { partition, deadline, .. } => {
+                Wait::Produce { partition, deadline, .. } | Wait::DurableStart { partition, until: deadline, .. } => {
                     context.cancel_timer(deadline, Deadline::Waiter(waiter));
                     self.cancel(partition, waiter);
                 }
-                Wait::DurableStart { partition, .. } => self.cancel(partition, waiter),
                 Wait::Leadership { again_at, .. } => context.cancel_timer(again_at, Deadline::Waiter(waiter)),
                 Wait::Remote { partition, until, .. } => {
                     context.cancel_timer(until, Deadline::Waiter(waiter));

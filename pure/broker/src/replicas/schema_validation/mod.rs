@@ -256,7 +256,7 @@ impl Replicas {
         };
         context.metrics.append_refused(partition.topic, rejected.code);
         let log = self.table.peek(partition).and_then(|replica| replica.log());
-        Ready(Outcome::Rejected { rejected, log_start_offset: log.map(log::Log::start_offset) })
+        Ready(Outcome::Rejected { rejected, log_start_offset: log.map(log::Log::durable_start_offset) })
     }
 
     pub(crate) fn schemas_refreshed(&mut self, context: &mut Context, result: Result<Snapshot, String>) {
