@@ -2,6 +2,9 @@
 //!
 //! The binary declares the effect of its command once, and `Connection::gather` checks it. A command therefore cannot
 //! connect without the check, however it builds its `Connection`.
+//!
+//! A destructive command prints its cluster on standard error if it uses a profile. On a terminal, it also does so for
+//! an address from a variable or a property.
 
 use crate::error::CliError;
 use crate::notice;

@@ -1,4 +1,14 @@
 //! Chooses the cluster of a command. One source supplies it, so that nothing meant for one cluster reaches another.
+//!
+//! The first of these applies, also in Kafka's tools:
+//!
+//! - `--profile`, or an address: `--bootstrap`, or else `bootstrap.servers` in `-X` or `--command-config`. Giving both
+//!   is an error.
+//! - `VLTAVA_PROFILE` or `VLTAVA_BOOTSTRAP`. Setting both is an error.
+//! - The current profile.
+//! - `127.0.0.1:9092`.
+//!
+//! Security properties on the command line combine with a profile only if `--profile` names it.
 
 use crate::error::CliError;
 use crate::profile::{self, Access, BOOTSTRAP, Profile, Store};

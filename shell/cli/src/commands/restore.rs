@@ -1,4 +1,6 @@
 //! `vltava restore`: rebuilds a cluster, or some of its topics, from the bucket on an empty node.
+//!
+//! The node has the id 1, unless `--node-id` or the configuration names another.
 
 use crate::commands::bucket::{Source, inspect, inspect_to_apply, time};
 use clap::Args;

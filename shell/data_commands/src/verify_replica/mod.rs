@@ -1,4 +1,14 @@
 //! `vltava broker verify-replica`: checks that a partition's leader serves the records of a replica directory.
+//!
+//! Each intact record and transaction marker must have the same offset, timestamp, key, value and headers there. The
+//! leader may lack only records that were deleted (`retention`) or compacted (`compaction`). A key whose tombstone was
+//! both written and removed while the replica was offline therefore counts as missing.
+//!
+//! The replica's log start offset and high watermark come from the checkpoints in the parent directory, unless those
+//! describe a deleted topic. A `DeleteRecords` request that the replica missed looks the same as a lost first segment,
+//! which is why `--deleted-before` exists.
+//!
+//! The command needs `Read` and `DescribeConfigs` on the topic and, with `retention.bytes`, `Describe` on the cluster.
 
 mod compaction;
 mod comparison;

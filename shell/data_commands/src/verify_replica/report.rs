@@ -1,4 +1,11 @@
 //! The counts of a comparison, and the verdict that follows from them.
+//!
+//! The verdict is `incomplete` if committed records are missing or different on the leader. It is `inconclusive` if
+//! they may be: for example, the leader starts later for no known reason, lacks records above the replica's high
+//! watermark or in its quarantined files, or has nothing where the replica is damaged. A comparison that cannot finish,
+//! as without a leader, has no verdict and fails.
+//!
+//! `--json` prints `topic`, `partition`, `leader`, `verdict`, `problems`, `damaged_bytes`, and counts in `records`.
 
 use super::directory::ReplicaDirectory;
 use super::leader::Leader;

@@ -1,4 +1,16 @@
 //! The check of a source before a link is created or changed. It changes nothing in either cluster.
+//!
+//! These are problems, which refuse a new link:
+//!
+//! - A broker here lacks the source's file or cannot reach a source broker, or the source is this cluster or too old.
+//! - The principal cannot read a selected topic, its settings, a group's offsets or, with `--acls`, the ACLs.
+//! - A topic exists here, cannot have its settings here, or has a message format from before Kafka 0.11.
+//! - With `--acls`, this cluster has no authorizer, or a copied ACL would newly apply to a topic that is not a mirror.
+//! - The replicas of untiered topics exceed the free space.
+//! - The source's registry cannot be read, or a schema id conflicts.
+//!
+//! A pattern that matches nothing is a warning, and so are groups that may be hidden and first batches that were not
+//! read in time. A change of a link is refused only for a problem that it adds.
 
 mod access;
 mod formats;

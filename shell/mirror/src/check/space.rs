@@ -1,4 +1,10 @@
 //! Compares the size of the new topics with the free space here, and the time of their first copy with `delete.retention.ms`.
+//!
+//! Needing over 80 % of the free space is a warning, as is a source that shows no sizes. With a start time or the
+//! link's own retention, so is needing more than there is. Sizes leave out what the source keeps only in tiered
+//! storage.
+//!
+//! A `delete.retention.ms` below ten minutes, or below twice the estimated time of the first copy, is a warning too.
 
 use super::{Check, is_compacted};
 use crate::{Name, Result};

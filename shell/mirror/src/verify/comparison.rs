@@ -2,6 +2,9 @@
 //!
 //! The two sides compact independently. So one may lack a tombstone, a marker, an aborted record, or a record whose key appears
 //! again later. Any other record that it lacks is a difference.
+//!
+//! A tombstone or marker that is wrongly missing from a compacted topic is therefore not detected. The result is
+//! unknown if more than 10,000 keys of a partition are compacted on one side only.
 
 use super::chunk::{Chunk, Digest};
 use super::progress::Unmatched;

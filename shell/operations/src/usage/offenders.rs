@@ -1,6 +1,14 @@
 //! Names the clients that misbehave, with the quota that would contain each, or else what to change in it.
 //!
 //! A rule compares counts with the client's open connections or its useful requests, so that size alone is no finding.
+//!
+//! | Finding | Thresholds, all of which must be reached |
+//! |---|---|
+//! | Stalled connections | 3 evictions |
+//! | Churn of producer ids or connections | 300 new ones, 5 a second, and 10 for each open connection |
+//! | Request flood | 3,000 without records, 500 a second, 50 a second per connection, 90 % of its requests |
+//! | Errors | 300 errors, 10 a second, 2 a second per connection, half of its requests |
+//! | Most of the bytes | 1 MB/s, and 75 % of all clients' bytes |
 
 use super::Measure::{
     BytesIn, BytesOut, EmptyRequests, Errors, EvictedConnections, NewConnections, OpenConnections, ProducerIds,

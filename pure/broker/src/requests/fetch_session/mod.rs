@@ -9,6 +9,8 @@
 //! next change sends a notification, which makes the partition stale and wakes a waiting fetch. A notification may
 //! still be on its way when a fetch starts, so a fetch that will not wait first polls the session's shards.
 //!
+//! A change of the ACLs, or a follower's new broker epoch, makes all partitions of a session stale once.
+//!
 //! # Example
 //!
 //! A consumer on shard 1 fetches 100 idle partitions. Its first fetch reads all of them, finds nothing, and waits. Then

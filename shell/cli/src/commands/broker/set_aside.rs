@@ -1,4 +1,8 @@
 //! `vltava broker set-aside`: moves or copies a stopped node's replica out of its log directory.
+//!
+//! It locks the log directory, so it fails while the node runs. On another file system, it removes the original only
+//! once the copy is fsynced. Only the comparison needs a running broker. `--json` prints `moved` or `copied`, `to` and
+//! `comparison`.
 
 use clap::Args;
 use data_commands::verify_replica::{compare, parse_partition};

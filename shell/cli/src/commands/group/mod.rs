@@ -1,4 +1,9 @@
 //! `vltava group`: lists, describes and deletes groups of all types, their members and their offsets.
+//!
+//! With `--json`, `group_type` is `classic`, `consumer`, `share` or `streams`, and `type` is the protocol type, such as
+//! `consumer` or `connect`. The partitions of a share group have `start_offset` and `members` instead of `committed`
+//! and `member`. Its offsets can be deleted only for whole topics. `remove-members` works only for classic and consumer
+//! groups.
 
 pub mod dead_letters;
 mod lag_age;

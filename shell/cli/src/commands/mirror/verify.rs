@@ -1,4 +1,8 @@
 //! `vltava mirror verify`: compares the records of mirrors with their source.
+//!
+//! It covers the offset, key, value, headers and timestamp of each record and transaction marker that both sides
+//! retain, whatever the link's rate. It skips a mirror whose source topic is deleted, with a warning. After a
+//! promotion, it stops where the copy ended.
 
 use super::{Selection, lines};
 use clap::Args;

@@ -1,4 +1,16 @@
 //! Prints a group's dead letters.
+//!
+//! `--json` prints each letter as `consume --json` does, with `source`, `delivery_count`, `error` and `status` added.
+//!
+//! | Status | Meaning |
+//! |---|---|
+//! | `pending` | A redrive will send it back |
+//! | `undecided` | The original's own or an earlier transaction is open. A redrive stops there until that ends |
+//! | `gone` | The letter is not a copy, and the original is deleted or aborted, or its topic was recreated |
+//! | `invalid` | Its `__dlq.errors.*` headers name no source |
+//! | `processed` | An earlier redrive sent or skipped it |
+//!
+//! A redrive skips a letter that is gone or invalid, or that names an internal topic, and then exits with 1.
 
 use operations::dead_letters::letter::{Failure, without_error_headers};
 use operations::dead_letters::scan::{Entry, Scan};
