@@ -32,6 +32,8 @@ pub struct Snapshot {
     /// Without an authorizer, a broker does not list the ACLs that it may still store.
     pub hides_acls: bool,
     pub authorizer: Authorizer,
+    /// `allow.everyone.if.no.acl.found` may have either value. `authorizer` assumes true.
+    pub hides_allows_unnamed: bool,
     /// `super.users` may be set, but Kafka does not report its value, or the caller may not describe a broker.
     pub hides_super_users: bool,
     pub quotas: BTreeMap<Entity, Limits>,

@@ -286,7 +286,8 @@ fn what_cannot_be_read_is_neither_verified_nor_empty() {
         &node,
         "vltava diff none.yaml --prune users --allow delete:bob $ALICE
         vltava diff none.yaml --prune schemas $ALICE
-        vltava apply none.yaml --prune acls --allow lockout --timeout 5 $ALICE >/dev/null",
+        vltava diff none.yaml --prune acls $ALICE | grep -c 'needs --allow lockout'
+        vltava apply none.yaml --prune acls --allow={lockout,exposure} --timeout 5 $ALICE >/dev/null",
         expect![[r#"
             $ vltava diff none.yaml --prune users --allow delete:bob $ALICE
             - user bob (SCRAM-SHA-256, SCRAM-SHA-512)
@@ -297,8 +298,10 @@ fn what_cannot_be_read_is_neither_verified_nor_empty() {
             $ vltava diff none.yaml --prune schemas $ALICE
             note: subjects that this principal may not read are not pruned
             no changes to the cluster at BROKER
-            $ vltava apply none.yaml --prune acls --allow lockout --timeout 5 $ALICE >/dev/null
-            vltava: cannot verify the result: listing ACLs: the principal is not authorized for this cluster operation (CLUSTER_AUTHORIZATION_FAILED); check the principal's ACLs with `vltava acl why`; all changes were accepted
+            $ vltava diff none.yaml --prune acls $ALICE | grep -c 'needs --allow lockout'
+            2
+            $ vltava apply none.yaml --prune acls --allow={lockout,exposure} --timeout 5 $ALICE >/dev/null
+            vltava: cannot verify the result: listing ACLs:  (CLUSTER_AUTHORIZATION_FAILED); check the principal's ACLs with `vltava acl why`; all changes were accepted
             exit 5
         "#]],
     );

@@ -74,8 +74,9 @@ impl Cluster {
         let find = |name: &str| configs.iter().find(|it| it.name == name);
         let (mut authorizer, _) = operations::acl::authorizer_of(&configs);
         // Kafka reports only that it is set.
-        authorizer.allows_unnamed |=
+        let hides_allows_unnamed =
             configs.is_empty() || find("allow.everyone.if.no.acl.found").is_some_and(|it| it.value.is_none());
+        authorizer.allows_unnamed |= hides_allows_unnamed;
         let registry_topic = find("vltava.schema.registry.topic").and_then(|it| it.value.clone());
         let hides_super_users =
             configs.is_empty() || find("super.users").is_some_and(|it| it.value.is_none() && it.sensitive);
@@ -84,6 +85,7 @@ impl Cluster {
             Snapshot {
                 caller: self.caller.clone(),
                 authorizer,
+                hides_allows_unnamed,
                 hides_super_users,
                 registry_topic,
                 ..Snapshot::default()

@@ -4,7 +4,7 @@ use super::{Action, Inputs, Plan};
 use crate::selection::{Risk, Section};
 use crate::snapshot::Caller;
 use metadata::acl::{
-    ANONYMOUS, ANY, AccessRequest, AclIndex, CLUSTER, Operation, ResourceType, Verdict, WILDCARD_PRINCIPAL,
+    ANONYMOUS, ANY, AccessRequest, AclIndex, Authorizer, CLUSTER, Operation, ResourceType, Verdict, WILDCARD_PRINCIPAL,
 };
 use operations::acl::{index, resource_label};
 use std::collections::BTreeSet;
@@ -27,7 +27,10 @@ pub(super) fn acls(plan: &mut Plan, inputs: Inputs<'_>) {
     if created.is_empty() && deleted.is_empty() {
         return;
     }
-    let rules = Rules { inputs, before: index(&actual.acls), after: index(desired.acls.iter().chain(kept)) };
+    let strict = actual
+        .hides_allows_unnamed
+        .then(|| Authorizer { super_users: actual.authorizer.super_users.clone(), allows_unnamed: false });
+    let rules = Rules { inputs, strict, before: index(&actual.acls), after: index(desired.acls.iter().chain(kept)) };
     let losses = rules.losses();
     for (acl, is_new) in created.into_iter().map(|it| (it, true)).chain(deleted.into_iter().map(|it| (it, false))) {
         let action = if is_new { Action::CreateAcl(acl.clone()) } else { Action::DeleteAcl(acl.clone()) };
@@ -49,6 +52,8 @@ pub(super) fn acls(plan: &mut Plan, inputs: Inputs<'_>) {
 
 struct Rules<'a> {
     inputs: Inputs<'a>,
+    /// The other authorizer that the cluster may have, if it hides `allow.everyone.if.no.acl.found`.
+    strict: Option<Authorizer>,
     before: AclIndex,
     after: AclIndex,
 }
@@ -130,8 +135,10 @@ impl<'a> Rules<'a> {
     fn is_lost(&self, loss: &Loss<'_>, host: &str) -> bool {
         let Loss { ref principal, operation, resource, name } = *loss;
         let request = AccessRequest { principal, host, operation, resource, name };
-        let is_allowed = |rules| self.inputs.actual.authorizer.decide(rules, &request).is_allowed();
-        is_allowed(&self.before) && !is_allowed(&self.after)
+        self.strict.iter().chain([&self.inputs.actual.authorizer]).any(|authorizer| {
+            let is_allowed = |rules| authorizer.decide(rules, &request).is_allowed();
+            is_allowed(&self.before) && !is_allowed(&self.after)
+        })
     }
 }
 
