@@ -149,7 +149,12 @@ fn of_partitions(cluster: &Cluster, causes: &mut Causes) -> Option<Finding> {
         }
     }
     let brokers = some(lagging.iter().map(|id| format!("broker {id}")));
-    let fix = format!("wait for a broker that has just started, or else check its log, disks and network: {brokers}");
+    let mut fix =
+        format!("wait for a broker that has just started, or else check its log, disks and network: {brokers}");
+    if affected.contains_key(&(None, 0)) {
+        fix += ". If a partition stays offline because its records are lost, `vltava cluster elect-leaders TOPIC --unclean \
+                --dry-run` shows what electing a leader would give up";
+    }
     let mut rest = Finding::new(PROBLEM, "partitions", "replicas on running brokers are not in sync").fix(fix);
     for ((owner, state), names) in affected {
         let cause = owner.and_then(|id| causes.get_mut(&id)).unwrap_or(&mut rest);
