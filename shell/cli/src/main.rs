@@ -17,6 +17,13 @@ use terminal::{error, java_options, output};
 const VERSION: &str = concat!(env!("CARGO_PKG_VERSION"), " (build ", env!("CLI_BUILD"), ")");
 
 /// A Kafka-compatible broker and its command-line tools.
+///
+/// A command uses the first cluster that is named by: --profile, or an address in --bootstrap, -X or --command-config;
+/// VLTAVA_PROFILE or VLTAVA_BOOTSTRAP; `vltava profile use`. Naming both a profile and an address at the same level is
+/// an error. The default is 127.0.0.1:9092.
+///
+/// Kafka's spellings work too: --bootstrap-server, `serve FILE --override KEY=VALUE`, and --topic or --group for a
+/// command's only argument.
 #[derive(Debug, Parser)]
 #[command(version = VERSION, propagate_version = true, after_help = after_help())]
 // A fixed width: in a narrower terminal, clap would insert line breaks into the examples.

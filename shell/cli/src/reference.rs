@@ -90,7 +90,7 @@ fn paragraph(text: &str) -> String {
 }
 
 fn cell(text: &str) -> String {
-    escape(text).replace("\n\n", " ").replace('\n', " ").replace('|', "\\|")
+    escape(text).replace("\n\n", "<br>").replace('\n', " ").replace('|', "\\|")
 }
 
 /// Keeps Markdown from interpreting what is outside backticks.

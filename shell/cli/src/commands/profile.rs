@@ -12,6 +12,12 @@ use terminal::table::Table;
 use terminal::target::{BOOTSTRAP_VARIABLE, PROFILE_VARIABLE, default_profile, variable};
 
 /// Manage profiles: named clusters with their credentials and registry.
+///
+/// Each profile is a properties file with mode 600. Security properties on the command line combine with a profile only
+/// if --profile names it.
+///
+/// With a profile, a destructive command prints its cluster on standard error. On a terminal, it also does so for an
+/// address from a variable or property.
 #[derive(Debug, Args)]
 #[command(after_help = "Profiles are stored in $XDG_CONFIG_HOME/vltava/profiles, by default under ~/.config.
 

@@ -28,6 +28,8 @@ const RESULTS: [(IdDeletion, &str, Option<&str>); 5] = [
 type Results = BTreeMap<IdDeletion, BTreeSet<Text>>;
 
 /// Delete idle transactional ids that have no open transaction.
+///
+/// It needs Write on each id, and fails if a coordinator does not respond. Kafka does not support it.
 #[derive(Debug, Args)]
 #[command(after_help = "As after expiry, a producer that still has a deleted id fails and must be restarted. \
 For Flink, keep --idle above the age of any checkpoint or savepoint that you may restore.")]

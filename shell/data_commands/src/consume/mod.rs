@@ -44,6 +44,13 @@ const OUT_BYTES: usize = 256 << 10;
 /// By default, only new records are printed. With --group, the consumer shares partitions with the other members,
 /// resumes at the committed offsets, and commits the records that it prints. With --share-group, it takes records from
 /// a queue, and acknowledges each one after printing it.
+///
+/// A search reads every partition to its end, so it does not depend on the partitioner or on ordered timestamps.
+/// --since and --partition shorten it. --key waits up to --timeout for an open transaction, and with --decode also
+/// matches a key's JSON. It exits with 4 if no record matches, and with 5 if a partition could not be read to its end.
+///
+/// If several partitions have the key, --latest warns and takes the latest timestamp. It exits with 5 if it cannot tell
+/// which value is the latest.
 #[derive(Debug, Args)]
 #[command(after_help = "Placeholders in --format, as in kcat:
   %k      key            %K  key size         %t  topic

@@ -38,6 +38,12 @@ const BATCH_BYTES: usize = 256 << 10;
 /// Produce one record per line of a file or standard input.
 ///
 /// With --acks all, the producer is idempotent: retries do not duplicate or reorder records.
+///
+/// If it fails partway, it reports how many records are stored, the last line up to which none is missing, and the
+/// command to resume.
+///
+/// CSV may be UTF-8, or UTF-16 with a byte-order mark. Empty rows are skipped, and so are spaces after separators if
+/// the header has them. A row with the wrong number of cells or an unbalanced quote stops the command at that line.
 #[derive(Debug, Args)]
 #[command(
     after_help = "With --from-json, each line is an object with the optional fields key, value, headers, partition \

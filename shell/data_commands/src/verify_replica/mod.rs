@@ -33,6 +33,20 @@ use terminal::session::Session;
 use vltava_client::Offset;
 
 /// Check that the leader has every record of a stopped node's replica.
+///
+/// It compares the offset, timestamp, key, value and headers of each intact record and transaction marker. The leader
+/// may lack records that are below the replica's own log start offset, that have expired by the topic's retention, or
+/// that compaction may remove. A key whose tombstone was both written and removed while the replica was offline counts
+/// as missing.
+///
+/// A batch with a later leader epoch than the leader's next batch means that the logs have diverged. Where the replica
+/// is damaged, the leader must have records of the same leader epoch.
+///
+/// The result is inconclusive if, for example, the leader starts later for no known reason, or lacks records above the
+/// replica's checkpointed high watermark or in its quarantined files.
+///
+/// The replica's offsets come from the checkpoint files in its parent directory. The command needs Read and
+/// DescribeConfigs on the topic, and with retention.bytes Describe on the cluster.
 #[derive(Debug, Args)]
 #[command(
     after_help = "Run it before you remove a replica's directory. It changes nothing, and skips damaged batches and \

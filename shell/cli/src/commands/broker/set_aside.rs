@@ -18,6 +18,9 @@ use terminal::session::Connection;
 const METADATA_TOPIC: &str = "__cluster_metadata";
 
 /// Move a stopped node's replica away, so that the node fetches it again.
+///
+/// It locks the log directory, so the node must be stopped. Only the comparison needs a running broker, and its exit
+/// code is that of `verify-replica`. On another file system, the original is removed once the copy is fsynced.
 #[derive(Debug, Args)]
 #[command(
     after_help = "The replica moves only if the leader has all its records, as `vltava broker verify-replica` checks. \

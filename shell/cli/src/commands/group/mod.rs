@@ -50,6 +50,9 @@ struct List {
 }
 
 /// Show members, assignments, offsets and lag.
+///
+/// With --json, group_type is classic, consumer, share or streams, and type is the protocol type, such as consumer or
+/// connect. The partitions of a share group have start_offset and members instead of committed and member.
 #[derive(Debug, Args)]
 #[command(
     after_help = "COMMITTED is the offset at which the group resumes, END is the partition's end offset, and LAG \

@@ -14,6 +14,24 @@ use terminal::table::{count, size};
 use vltava_client::Timestamp;
 
 /// Check a source cluster, and start copying from it.
+///
+/// Point --bootstrap at the cluster that receives the copy. Only its brokers contact the source. The command waits up
+/// to 10 s for the link's topics.
+///
+/// It exits with 1 if a broker lacks the source's file or cannot reach a source broker, or if the source is this
+/// cluster or too old. It does so too if the principal cannot read a selected topic, its settings, a group's offsets or
+/// the ACLs, or if a topic exists here or cannot have its settings here.
+///
+/// Further problems are records older than Kafka 0.11, a registry that cannot be read or has a conflicting id, and
+/// untiered replicas that exceed the free space. With --acls, so are a missing authorizer, and an ACL that would newly
+/// apply to a topic here that is not a mirror.
+///
+/// It warns if a pattern matches nothing, if groups may be hidden, if not every first batch was read within 8 s, or if
+/// the replicas need over 80 % of the free space. It also warns if delete.retention.ms is below 10 minutes, or below
+/// twice the estimated time of the first copy.
+///
+/// Sizes leave out what the source keeps only in tiered storage. With --start-time or the link's own retention, too
+/// little space is only a warning.
 #[derive(Debug, Args)]
 #[command(group(ArgGroup::new("from").args(["source", "source_bootstrap"]).required(true)))]
 #[command(override_usage = "vltava mirror create [OPTIONS] <LINK> --source <NAME>
@@ -41,6 +59,8 @@ pub(super) struct Create {
 }
 
 /// Change a link's settings.
+///
+/// It refuses a change that adds a problem. Existing problems, such as a source that is down, are warnings.
 #[derive(Debug, Args)]
 #[command(group(ArgGroup::new("change").args([
     "source", "source_bootstrap", "source_registry", "topics", "exclude_topics", "groups", "exclude_groups", "allow_gaps",

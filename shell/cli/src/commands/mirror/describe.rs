@@ -15,6 +15,8 @@ use terminal::table::{Table, count, size};
 pub(super) struct List;
 
 /// Show a link's lag, safe point, problems and settings.
+///
+/// While a partition is unreported, the lag and the remaining time are unknown, or null in JSON.
 #[derive(Debug, Args)]
 #[command(
     after_help = "The lag is the age of the oldest record that may not be copied yet. Group offsets are copied at safe \

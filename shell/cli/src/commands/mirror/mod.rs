@@ -70,6 +70,8 @@ struct Resume {
 }
 
 /// Remove a link; its promoted topics stay.
+///
+/// It also deletes the link's checkpoint group, `__vltava_mirror.LINK`.
 #[derive(Debug, Args)]
 struct Remove {
     /// The link's name

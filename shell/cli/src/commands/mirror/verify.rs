@@ -14,6 +14,14 @@ use terminal::session::Session;
 use terminal::table::{Table, count, count_as};
 
 /// Compare every record of the mirrors with the source.
+///
+/// It compares the offset, key, value, headers and timestamp of each record and transaction marker that both sides
+/// retain, without regard to --rate. It skips mirrors whose source topic is deleted. After a promotion, it stops where
+/// the copy ended.
+///
+/// In a compacted topic, one side may lack a tombstone, a marker, an aborted record, or a record whose key appears
+/// again later. A tombstone or marker that is wrongly missing there is therefore not detected. The result is unknown if
+/// more than 10,000 keys of a partition are compacted on one side only.
 #[derive(Debug, Args)]
 #[command(
     after_help = "A broker reads both sides in full. Lag, retention and compaction are not differences. The exit code is 1 \

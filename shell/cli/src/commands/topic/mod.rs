@@ -122,6 +122,9 @@ struct Alter {
 }
 
 /// Delete topics and their data.
+///
+/// Deleting or truncating an internal topic or the schema registry's, or changing its cleanup.policy, prints a warning,
+/// and asks first on a terminal.
 #[derive(Debug, Args)]
 struct Delete {
     /// Topic names

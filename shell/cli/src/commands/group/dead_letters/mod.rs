@@ -11,6 +11,25 @@ use terminal::session::Session;
 /// List a share group's dead letters, or send them back to their source topics.
 ///
 /// Every other group on a source topic receives the records that are sent back, too.
+///
+/// Letters of other groups are ignored. A letter is `pending` if --redrive will send it back, and `processed` once it
+/// was sent or skipped. It is `undecided` while its original's transaction, or an earlier one, is open; --redrive stops
+/// there. It is `gone` if it is not a copy, and its original was deleted or aborted, or its topic recreated. It is
+/// `invalid` if its headers name no source.
+///
+/// --redrive --execute appends each record to its source partition with a new timestamp, and compresses one that is too
+/// large. The headers decide what is read and where it is sent, so check the dry run if clients can write to the
+/// dead-letter topic.
+///
+/// Letters that are gone or invalid, or name an internal topic, are skipped with exit code 1. If the source topic is
+/// missing or rejects a record, the run stops, and shows the command that skips it. Letters that arrive during a run
+/// are left for the next.
+///
+/// Concurrent or interrupted runs send no letter twice, except one after SIGKILL, a timeout or a failed commit. After
+/// offsets.retention.minutes without a run, the position expires, and retained letters are pending again.
+///
+/// It needs DescribeConfigs on the share group, Read on vltava-redrive.GROUP and on the dead-letter topic, and Write on
+/// the source topics. For letters that are not copies, it also needs Read on the source topics.
 #[derive(Debug, Args)]
 #[command(
     after_help = "The group config errors.deadletterqueue.topic.name names the topic that is read. Letters stay \
