@@ -41,7 +41,6 @@ def main():
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("names", nargs="*", default=[""], help="only scenarios whose name contains one of these")
     parser.add_argument("--binary", type=os.path.abspath, default=REPOSITORY / "target/debug/vltava")
-    parser.add_argument("--previous", type=os.path.abspath, help=f"the binary for the chart of {PREVIOUS_COMMIT}")
     options = parser.parse_args()
     available = scenarios.ALL + ([operators.strimzi] if "STRIMZI" in os.environ else [])
     chosen = [it for it in available if any(part in it.__name__ for part in options.names)]
@@ -57,7 +56,7 @@ def main():
     connect([], workspace)
     api.start()
     version = yaml.safe_load((CHART / "Chart.yaml").read_text())["appVersion"]
-    kubelet = Kubelet({version: options.binary} | dict.fromkeys(PREVIOUS_TAGS, options.previous or options.binary))
+    kubelet = Kubelet(dict.fromkeys([version, *PREVIOUS_TAGS], options.binary))
     passed = [check(scenario, kubelet) for scenario in chosen]
     if all(passed):
         shutil.rmtree(workspace, ignore_errors=True)
