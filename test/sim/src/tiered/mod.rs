@@ -280,7 +280,6 @@ impl History {
         {
             // The size of a partly uploaded segment is an estimate. As in Kafka, it counts records that are truncated later.
             let uncommitted_bytes = (self.sent - self.acknowledged) * RECORD_BYTES_MAX;
-            types::mark!("retention-counted-uncommitted", scan.bytes < bytes / 2);
             assert!(
                 scan.bytes + uncommitted_bytes >= bytes / 2,
                 "retention.bytes={bytes} has left {} bytes of {title}",
