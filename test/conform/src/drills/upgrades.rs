@@ -5,19 +5,18 @@ use super::{Drill, Outcome, ensure, releases, tiering};
 use std::path::PathBuf;
 
 const PAGE: &str = "restarts.md";
-const UPGRADE: &[(&str, &str)] = &[
-    (PAGE, "Rolling upgrade"),
-    (PAGE, "Finalize"),
-    (PAGE, "Rollback"),
-    ("restarts.md", "Rolling restart without maintenance"),
-];
+const UPGRADE: &[(&str, &str)] =
+    &[(PAGE, "Rolling upgrade"), (PAGE, "Finalize"), (PAGE, "Rollback"), (PAGE, "Rolling restart without maintenance")];
+/// The commands that check an upgrade are those of the rolling one.
+const STOPPED: &[(&str, &str)] =
+    &[(PAGE, "Rolling upgrade"), (PAGE, "Finalize"), (PAGE, "Upgrade from an older release")];
 const PREVIOUS: &str = "96c3b75c";
 
 pub const DRILLS: &[Drill] = &[
-    Drill { name: "upgrade-6bb0077", covers: UPGRADE, is_quick: false, run: from_level_1 },
-    Drill { name: "upgrade-9a06232", covers: UPGRADE, is_quick: false, run: |it| upgrade_stopped(it, "9a06232") },
-    Drill { name: "upgrade-f2c0cdb", covers: UPGRADE, is_quick: false, run: |it| upgrade_stopped(it, "f2c0cdb") },
-    Drill { name: "upgrade-574ba19a", covers: UPGRADE, is_quick: false, run: from_level_4 },
+    Drill { name: "upgrade-6bb0077", covers: STOPPED, is_quick: false, run: from_level_1 },
+    Drill { name: "upgrade-9a06232", covers: STOPPED, is_quick: false, run: |it| upgrade_stopped(it, "9a06232") },
+    Drill { name: "upgrade-f2c0cdb", covers: STOPPED, is_quick: false, run: |it| upgrade_stopped(it, "f2c0cdb") },
+    Drill { name: "upgrade-574ba19a", covers: STOPPED, is_quick: false, run: from_level_4 },
     Drill { name: "upgrade-96c3b75c", covers: UPGRADE, is_quick: true, run: rolling_with_bucket },
     Drill { name: "upgrade-96c3b75c-at-level-3", covers: UPGRADE, is_quick: false, run: rolling_from_level_3 },
     Drill { name: "internal-topics", covers: &[(PAGE, "Repair an internal topic")], is_quick: false, run: repair },
