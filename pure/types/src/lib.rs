@@ -6,6 +6,7 @@ pub mod codec;
 mod error;
 pub mod fair_share;
 mod hashers;
+mod host;
 mod ids;
 pub mod limits;
 pub mod marks;
@@ -18,6 +19,7 @@ mod time;
 
 pub use error::ErrorCode;
 pub use hashers::{FixedHasher, LookupHasher};
+pub use host::is_loopback;
 pub use ids::{
     BrokerEpoch, LeaderEpoch, NodeId, Offset, PartitionEpoch, PartitionIndex, ProducerEpoch, ProducerId, Sequence,
     ShardId, TopicId, TopicPartition, Uuid,

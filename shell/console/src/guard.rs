@@ -10,6 +10,7 @@ use axum::extract::Request;
 use axum::http::{HeaderMap, Method, StatusCode, Version, header};
 use http_guards::host::{host_name, is_own};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
+use vltava_client::is_loopback;
 
 /// Not all of 127.0.0.0/8: a service mesh may deliver remote traffic from another address in it.
 const LOCAL_PEERS: [IpAddr; 2] = [IpAddr::V4(Ipv4Addr::LOCALHOST), IpAddr::V6(Ipv6Addr::LOCALHOST)];
@@ -45,8 +46,9 @@ pub fn check_client(options: &Options, peer: IpAddr, request: &Request) -> Resul
     let cluster = options.cluster.as_ref().map_err(|why| ApiError::unavailable(format!("no web console: {why}")))?;
     let peer = peer.to_canonical();
     let is_direct = options.proxies.is_direct(peer, headers);
-    let names_loopback = host == "localhost" || host.parse().is_ok_and(|ip: IpAddr| ip.to_canonical().is_loopback());
-    let is_local = LOCAL_PEERS.contains(&peer) && names_loopback && is_direct;
+    // Like the peer, the host may be an IPv4 address in IPv6 form.
+    let host = host.parse().map_or(host, |ip: IpAddr| ip.to_canonical().to_string());
+    let is_local = LOCAL_PEERS.contains(&peer) && is_loopback(&host) && is_direct;
     let has_sign_in = !matches!(cluster.access, Access::Anonymous);
     // By default, nginx adds no header, but it uses HTTP/1.0. No browser does.
     let may_be_proxy = request.version() == Version::HTTP_10;
@@ -133,6 +135,7 @@ mod tests {
             ("127.0.0.1", "localhost", Location::Local),
             ("::ffff:127.0.0.1", "127.0.0.1", Location::Local),
             ("::1", "[::1]", Location::Local),
+            ("127.0.0.1", "[::ffff:127.0.0.1]", Location::Local),
             ("::ffff:192.0.2.7", "localhost", Location::Remote(Some([192, 0, 2, 7].into()))),
             ("192.0.2.1", "192.0.2.1", Location::Remote(Some([192, 0, 2, 1].into()))),
             ("127.0.0.1", "broker.example", Location::Remote(None)),

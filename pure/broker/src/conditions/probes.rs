@@ -13,11 +13,11 @@
 use crate::context::Context;
 use crate::interface::condition::{Awaited, Stall};
 use crate::interface::metrics::HealthIssue;
-use crate::interface::rpc::{Address, is_loopback};
+use crate::interface::rpc::Address;
 use crate::interface::security::PeerListener;
 use metadata::Broker;
 use std::collections::{BTreeMap, BTreeSet};
-use types::{Instant, NodeId, Text};
+use types::{Instant, NodeId, Text, is_loopback};
 
 const NEIGHBORS: usize = 2;
 const INTERVAL_MS: u64 = 5_000;

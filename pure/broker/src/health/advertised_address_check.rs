@@ -3,10 +3,9 @@
 use crate::context::Context;
 use crate::interface::Level;
 use crate::interface::metrics::HealthIssue;
-use crate::interface::rpc::is_loopback;
 use crate::requests::connections::Peer;
 use std::net::IpAddr;
-use types::Instant;
+use types::{Instant, is_loopback};
 
 /// How long the warning lasts after the last such client.
 const REPORT_MS: u64 = 10 * 60 * 1000;

@@ -8,7 +8,7 @@ use super::settings::{Properties, Settings, Url, parse_url};
 use crate::error::OperationError;
 use std::net::IpAddr;
 use std::time::Duration;
-use vltava_client::{Client, ClusterDescription, Resource};
+use vltava_client::{Client, ClusterDescription, Resource, is_loopback};
 
 /// The distance from a broker's client port to that of its registry.
 pub const PORT_OFFSET: u16 = 8989;
@@ -131,10 +131,6 @@ impl Search<'_> {
         }
         Ok(None)
     }
-}
-
-fn is_loopback(host: &str) -> bool {
-    host == "localhost" || host.parse().is_ok_and(|address: IpAddr| address.is_loopback())
 }
 
 fn url(host: &str, port: u16, is_tls: bool) -> Option<Url> {

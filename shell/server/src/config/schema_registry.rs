@@ -6,7 +6,7 @@ use super::security::{self, ListenerOverrides};
 use super::{Address, Listener};
 use broker::config::Settings;
 use broker::sasl::SaslMechanism;
-use std::net::IpAddr;
+use broker::types::is_loopback;
 use std::time::Duration;
 
 const LISTEN: &str = "vltava.schema.registry.listen";
@@ -133,8 +133,7 @@ fn choose(
 }
 
 fn check_encryption(settings: &Settings, address: &Address, listener: &Listener) -> Result<(), String> {
-    let is_loopback = address.host == "localhost" || address.host.parse().is_ok_and(|ip: IpAddr| ip.is_loopback());
-    if is_loopback
+    if is_loopback(&address.host)
         || !listener.protocol.is_sasl()
         || listener.protocol.is_tls()
         || settings.get(setting!(ALLOW_INSECURE))

@@ -18,6 +18,7 @@
 use crate::config::{Address, Config, ListenerAccess};
 use crate::runtime::executor;
 use crate::security::tls::{Established, Failure, Handshakes, Session};
+use broker::types::is_loopback;
 use broker::{ConnId, MemberRequest};
 use bytes::Bytes;
 use std::io;
@@ -43,8 +44,8 @@ type Contact = (IpAddr, Option<Address>);
 /// Whether a new node with no other node to join must first check for a former cluster. Kafka's sample configuration
 /// lists the node itself on the loopback interface, where other hosts cannot reach it, and starts without the delay.
 pub fn may_exist(config: &Config) -> bool {
-    let is_loopback = |at: &Address| at.host == "localhost" || at.host.parse().is_ok_and(|ip: IpAddr| ip.is_loopback());
-    config.voters.is_empty() && config.zookeeper.is_none() && (config.must_join || !config.join.iter().all(is_loopback))
+    let joins_other_host = config.join.iter().any(|at| !is_loopback(&at.host));
+    config.voters.is_empty() && config.zookeeper.is_none() && (config.must_join || joins_other_host)
 }
 
 /// The leader of the cluster that expects this node, or `None` if there is no sign of one. Fails if there is one that
