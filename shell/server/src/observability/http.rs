@@ -26,7 +26,7 @@ use broker::sasl::Digest;
 use broker::types::NodeId;
 use broker::types::memory::Budget;
 use broker::{HealthIssue, MetricsSnapshot};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::{SocketAddr, TcpListener};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
@@ -38,6 +38,8 @@ use vltava_client::stores::Secret;
 pub(super) const RESPONSE_MAX: Duration = Duration::from_secs(2);
 /// A check of whether the node may stop asks the controller twice.
 const STOP_CHECK_MAX: Duration = Duration::from_secs(15);
+/// The kinds of health issue that every shard reports for its own partitions.
+const PARTITION_LISTS: [&str; 4] = ["catching_up", "offline_replicas", "under_min_isr", "under_replicated"];
 
 /// Names the node on `/health`. Where ports are forwarded, a client may reach another node than it expects.
 pub const NODE_ID_HEADER: &str = "vltava-node-id";
@@ -137,7 +139,7 @@ fn has_password(given: &str, password: &[u8]) -> bool {
 
 /// Readiness: lists the failed checks, then the warnings.
 pub(super) async fn health_page(State(sources): State<Arc<Sources>>) -> (StatusCode, String) {
-    let known = sources.view(Audit::default()).health_issues().await.into_iter();
+    let known = merge_partition_lists(sources.view(Audit::default()).health_issues().await).into_iter();
     let (failures, warnings): (Vec<HealthIssue>, Vec<HealthIssue>) = known.partition(|issue| issue.hinders);
     let (status, title) = match (failures.is_empty(), warnings.is_empty()) {
         (true, true) => (StatusCode::OK, "healthy\n"),
@@ -145,6 +147,26 @@ pub(super) async fn health_page(State(sources): State<Arc<Sources>>) -> (StatusC
         (false, _) => (StatusCode::SERVICE_UNAVAILABLE, "alive, and not ready:\n"),
     };
     (status, title.to_owned() + &lines(failures) + &lines(warnings))
+}
+
+/// Each shard lists only its own partitions, as `heading: partitions` or `heading: partitions. advice`. Joins the lists
+/// that have the same heading and advice, so that a problem takes one line however many shards have it.
+fn merge_partition_lists(issues: Vec<HealthIssue>) -> Vec<HealthIssue> {
+    let mut merged = Vec::new();
+    let mut lists: BTreeMap<_, Vec<&str>> = BTreeMap::new();
+    for issue in &issues {
+        match issue.text.split_once(": ").filter(|_| PARTITION_LISTS.contains(&issue.kind)) {
+            Some((heading, rest)) => {
+                let (partitions, advice) = rest.split_at(rest.find(". ").unwrap_or(rest.len()));
+                lists.entry((issue.kind, issue.hinders, heading, advice)).or_default().push(partitions);
+            }
+            None => merged.push(issue.clone()),
+        }
+    }
+    for ((kind, hinders, heading, advice), partitions) in lists {
+        merged.push(HealthIssue { kind, hinders, text: format!("{heading}: {}{advice}", partitions.join(", ")) });
+    }
+    merged
 }
 
 /// One line per issue, without the duplicates that several shards report.
@@ -202,6 +224,30 @@ pub(super) async fn observe(shards: &[Mailbox], with_metrics: bool) -> Result<Ve
 #[cfg(test)]
 mod tests {
     use super::*;
+    use expect_test::expect;
+
+    #[test]
+    fn a_problem_of_several_shards_takes_one_line() {
+        let issues = vec![
+            HealthIssue::note("under_replicated", "under-replicated partitions: a-0, a.b-2"),
+            HealthIssue::hinders("under_min_isr", "partitions that reject acks=all: a-0. Start their brokers"),
+            HealthIssue::hinders("offline_replicas", "offline replicas: b-0"),
+            HealthIssue::note("slow_disk", "slow: /one"),
+            HealthIssue::note("under_replicated", "under-replicated partitions: a-1"),
+            HealthIssue::hinders("under_min_isr", "partitions that reject acks=all: a-1. Start their brokers"),
+            HealthIssue::hinders("offline_replicas", "replicas that do not serve: b-1"),
+            HealthIssue::note("slow_disk", "slow: /two"),
+        ];
+        expect![[r#"
+            offline_replicas: offline replicas: b-0
+            offline_replicas: replicas that do not serve: b-1
+            slow_disk: slow: /one
+            slow_disk: slow: /two
+            under_min_isr: partitions that reject acks=all: a-0, a-1. Start their brokers
+            under_replicated: under-replicated partitions: a-0, a.b-2, a-1
+        "#]]
+        .assert_eq(&lines(merge_partition_lists(issues)));
+    }
 
     #[test]
     fn password_is_accepted_as_basic_auth_or_bearer_token() {
