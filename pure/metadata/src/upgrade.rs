@@ -52,7 +52,7 @@ pub const SECOND_RELEASE: i16 = 2;
 /// The highest level of this build. From level 3 on, every node enforces the gate.
 pub const LATEST: i16 = 6;
 /// The highest level of release 0.5 (96c3b75c), the oldest that may run beside this build.
-const PREVIOUS_RELEASE: i16 = 5;
+pub const PREVIOUS_RELEASE: i16 = 5;
 /// The first level that runs beside Kafka, and covers everything that Kafka 4.4 may have enabled.
 const LIVE_MIGRATION: i16 = 3;
 

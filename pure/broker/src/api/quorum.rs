@@ -20,7 +20,7 @@ where
         let mut outcomes = outcomes.into_iter();
         let mut response = match outcomes.next().expect("each operation has an outcome") {
             Outcome::Quorum(response) => body.to_wire(*response),
-            // Only while the node stops.
+            // Only while the node stops, or for a candidate whose release is too old.
             other => return Step::Close(format!("the metadata quorum is unavailable: {}", other.into_failure().0)),
         };
         if let Some(Outcome::Quorum(read)) = outcomes.next()

@@ -98,6 +98,8 @@ pub(crate) enum RpcChannel {
     Diagnostics,
     /// Probes of other brokers' listeners.
     Listeners,
+    /// Probes of other nodes' releases.
+    Release,
 }
 
 /// Why an RPC has no response.

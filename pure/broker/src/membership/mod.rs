@@ -17,6 +17,7 @@ mod peers;
 pub(crate) mod producer_ids;
 mod quorum;
 mod rejected_registration;
+mod release_check;
 pub(crate) mod relocation;
 mod shard_watchdog;
 mod staleness;
@@ -58,6 +59,7 @@ pub(crate) struct Membership {
     pub staleness: staleness::StalenessCheck,
     auto_join: auto_join::AutoJoin,
     controller_registration: controller_registration::ControllerRegistration,
+    release_check: release_check::ReleaseCheck,
     /// The metadata log has a voter set, which is how Kafka records `kraft.version` 1.
     pub has_dynamic_quorum: bool,
     /// Describes a voter whose Kafka release is too old, until it responds again.
@@ -113,6 +115,7 @@ impl Membership {
             staleness: staleness::StalenessCheck::default(),
             auto_join: auto_join::AutoJoin::default(),
             controller_registration: controller_registration::ControllerRegistration::default(),
+            release_check: release_check::ReleaseCheck::default(),
             has_dynamic_quorum: false,
             outdated_voter: None,
             events: VecDeque::new(),

@@ -104,6 +104,76 @@ fn a_node_below_the_finalized_level_does_not_start() {
     Brokers::single(disk, 1, &[("vltava.version.max", "2")]);
 }
 
+const LEVEL_4: (&str, &str) = ("vltava.version.max", "4");
+const SECOND_IS_OLD: &str = "Node 2 at localhost:9002 runs Vltava 0.4 or older";
+
+fn is_unfenced(world: &mut Brokers, node: i32) -> bool {
+    world.exchange(1, 12, &MetadataRequest::default()).brokers.iter().any(|broker| broker.node_id == node)
+}
+
+#[test]
+fn a_broker_of_an_old_release_cannot_register_until_it_is_upgraded() {
+    let mut world = Brokers::start(1, 1, 1, &[LEVEL_4]);
+    world.old_release_port = Some(9002);
+    world.add(1);
+    world.sleep_ms(3000);
+    assert!(!is_unfenced(&mut world, 2));
+    assert_eq!(world.lines.iter().filter(|line| line.contains(SECOND_IS_OLD)).count(), 1);
+
+    // A newer release that is held at the same level.
+    world.old_release_port = None;
+    world.restart(2, &[0]);
+    world.sleep_ms(3000);
+    assert!(is_unfenced(&mut world, 2));
+}
+
+#[test]
+fn a_silent_broker_is_admitted_and_fenced_once_it_turns_out_to_be_old() {
+    let mut world = Brokers::start(1, 1, 1, &[LEVEL_4]);
+    (world.old_release_port, world.blocked_port) = (Some(9002), Some(9002));
+    world.add(1);
+    world.sleep_ms(6000);
+    assert!(is_unfenced(&mut world, 2));
+
+    world.blocked_port = None;
+    world.sleep_ms(15_000);
+    assert!(!is_unfenced(&mut world, 2));
+    assert!(world.lines.iter().any(|line| line.contains(SECOND_IS_OLD)));
+}
+
+#[test]
+fn an_old_process_with_the_id_of_a_running_broker_does_not_end_its_session() {
+    let mut world = Brokers::start(2, 1, 1, &[LEVEL_4]);
+    // The first broker's listener stands in for that of the stray process.
+    world.old_release_port = Some(9001);
+    let listener = broker_registration_request::Listener { host: "localhost".into(), port: 9001, ..Default::default() };
+    let level = broker_registration_request::Feature {
+        name: "vltava.version".into(),
+        max_supported_version: 4,
+        ..Default::default()
+    };
+    let request = BrokerRegistrationRequest {
+        broker_id: 2,
+        cluster_id: world.exchange(1, 0, &DescribeClusterRequest::default()).cluster_id,
+        listeners: vec![listener],
+        features: vec![level],
+        ..Default::default()
+    };
+    assert_eq!(world.exchange(1, 4, &request).error_code, ErrorCode::UNSUPPORTED_VERSION);
+    world.sleep_ms(5000);
+    assert!(!world.lines.iter().any(|line| line.contains("registration is no longer valid")));
+    assert!(is_unfenced(&mut world, 2));
+}
+
+#[test]
+#[should_panic(expected = "Node 1 at localhost:9001 runs Vltava 0.4 or older")]
+fn a_node_does_not_start_beside_an_old_release() {
+    let mut world = Brokers::start(1, 1, 1, &[LEVEL_4]);
+    world.old_release_port = Some(9001);
+    world.add(1);
+    world.sleep_ms(3000);
+}
+
 /// Java clients keep the features of the highest epoch, and Kafka's nodes report their metadata offset.
 #[test]
 fn the_features_epoch_is_the_metadata_offset() {

@@ -28,6 +28,27 @@ impl Membership {
         shard_op: ControllerOp,
         to: ReplyTo,
     ) -> Poll<Outcome> {
+        let is_active = self.active_epoch().is_some();
+        match shard_op {
+            ControllerOp::Register { broker, last_stop } if is_active => {
+                self.admit_broker(context, broker, last_stop, to)
+            }
+            // The broker then registers again, and logs the refusal.
+            ControllerOp::Decide(Command::Heartbeat(heartbeat))
+                if is_active && self.release_check.is_old(heartbeat.broker) =>
+            {
+                Ready(Outcome::refused(ErrorCode::STALE_BROKER_EPOCH, ""))
+            }
+            shard_op => self.run_controller_op(context, shard_op, to),
+        }
+    }
+
+    pub(in crate::membership) fn run_controller_op(
+        &mut self,
+        context: &mut Context,
+        shard_op: ControllerOp,
+        to: ReplyTo,
+    ) -> Poll<Outcome> {
         let Some(controller_host) = &mut self.controller_host else {
             return Ready(Outcome::refused(ErrorCode::NOT_CONTROLLER, ""));
         };

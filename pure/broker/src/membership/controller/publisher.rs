@@ -25,9 +25,7 @@ pub(super) struct Unseen {
 impl Membership {
     /// Publishes the committed changes to all shards, and then replies to their requests.
     pub(crate) fn publish_committed(&mut self, context: &mut Context) {
-        let Some(controller_host) = &mut self.controller_host else {
-            return;
-        };
+        let Some(controller_host) = &self.controller_host else { return };
         let (supported, image) = (upgrade::local_level(&context.given), &controller_host.image);
         if supported < upgrade::LATEST
             && image.has_run_vltava()
@@ -35,9 +33,10 @@ impl Membership {
         {
             return context.out.push(Output::Fatal { reason: refused.message });
         }
-        if controller_host.published == 0 && !controller_host.is_current() {
+        if controller_host.published == 0 && !(controller_host.is_current() && self.has_checked_releases(context)) {
             return;
         }
+        let Some(controller_host) = &mut self.controller_host else { return };
         controller_host.snapshot_if_due(context);
         controller_host.scrub_if_due(context);
         let decided = controller_host.take_decided().into_iter();

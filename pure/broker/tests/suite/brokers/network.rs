@@ -74,7 +74,9 @@ impl Brokers {
             Event::SetPaused { .. } => {}
             Event::Dial { link, port, .. } => self.open_link(place, link, port),
             Event::Request { link, frame } => {
-                let frame = if self.hides_clocks { without_clock(frame) } else { frame };
+                let port = self.network.links.get(&(place, link)).and_then(|it| self.network.ports.get(it)).copied();
+                let is_to_old_release = port.is_some() && port == self.old_release_port;
+                let frame = if self.hides_clocks || is_to_old_release { without_tagged_fields(frame) } else { frame };
                 self.requests.iter_mut().for_each(|requests| requests.push(frame.slice(4..)));
                 let own = self.dropped_from.filter(|(node, _)| *node == place.0 + 1).map(|(_, key)| key);
                 let is_dropped = own.or(self.dropped).is_some_and(|key| frame[4..6] == key.number().to_be_bytes());
@@ -208,7 +210,7 @@ pub fn loopback(port: u16) -> SocketAddr {
     SocketAddr::from(([127, 0, 0, 1], port))
 }
 
-fn without_clock(frame: Bytes) -> Bytes {
+fn without_tagged_fields(frame: Bytes) -> Bytes {
     let mut reader = types::codec::Reader::new(frame.slice(4..));
     let (key, header) = wire::RequestHeader::read(&mut reader).expect("a header");
     if key != wire::ApiKey::ApiVersions {
