@@ -77,6 +77,37 @@ fn a_node_that_has_uploaded_does_not_create_its_bucket_directory_again() {
 }
 
 #[test]
+fn a_new_bucket_is_incomplete_and_damaged_only_if_it_loses_an_object() {
+    let mut world = World::of_files(&[SETTINGS]);
+    let configs = "--config cleanup.policy=compact --config segment.ms=1 --config min.cleanable.dirty.ratio=0";
+    world.run(&format!("topic create lakes --partitions 1 {configs}"));
+    for value in 0..3 {
+        assert!(world.feed("produce lakes --key k", format!("{value:01000}\n").as_bytes()).status.success());
+    }
+    let offsets = || world.feed("consume lakes --from-beginning --exit-at-end --format %o", b"").stdout;
+    wait(&world, "the compaction", || offsets() == b"1\n2\n");
+
+    // The rate limit lets only the first of the two segments through.
+    let (file, bucket) = (world.file("0.properties"), world.file("bucket"));
+    let settings = std::fs::read_to_string(&file).expect("it was written")
+        + &format!("vltava.remote.storage.url=file://{bucket}\nremote.log.manager.copy.max.bytes.per.second=1\n");
+    std::fs::write(&file, settings).expect("the test owns it");
+    world.restart(0, &file);
+    let verify = format!("bucket verify --from 'file://{bucket}'");
+    wait(&world, "the first upload", || world.run(&verify).contains(" KiB in 1 partition"));
+    let report = world.run(&verify);
+    assert!(report.contains("have not caught up yet: lakes-0\n") && report.contains(", incomplete\n"), "{report}");
+    assert!(!report.contains("Repair the bucket") && report.ends_with("exit 1\n"), "{report}");
+    assert!(world.run(&format!("{verify} --json")).contains("\"status\":\"incomplete\""));
+
+    world.stop_node(0);
+    let removed = std::process::Command::new("find").args([bucket.as_str(), "-name", "*.log", "-delete"]).status();
+    assert!(removed.expect("find is installed").success());
+    let report = world.run(&verify);
+    assert!(report.contains(".log does not exist") && report.contains(", damaged\n"), "{report}");
+}
+
+#[test]
 fn undeleting_from_a_copy_of_the_bucket_is_not_reported_as_success() {
     let [bucket, copy] = ["undelete-bucket", "undelete-copy"]
         .map(|name| Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("{name}-{}", std::process::id())));

@@ -6,8 +6,11 @@ use clap::Args;
 use serde_json::{Value, json};
 use server::restore::{Depth, PartitionReport, Restore};
 use terminal::error::CliError;
-use terminal::output::write_out;
+use terminal::output::{some, write_out};
 use terminal::table::{count, printable_lines, size};
+
+const COMPACTED: &str = "it was compacted after the restore point, which slow uploads, an open transaction or a failing partition hold back";
+const PENDING: &str = "its uploads to this bucket have never caught up; if that lasts, `vltava doctor` names the cause";
 
 /// Check that the bucket can restore the cluster; the exit status is 1 if it cannot.
 ///
@@ -39,10 +42,8 @@ impl Verify {
     pub fn run(&self) -> Result<(), CliError> {
         let plan = self.source.open(&self.topic, if self.read { Depth::Records } else { Depth::Listing })?;
         let reports = inspect(&plan)?;
-        let (mut lines, mut entries) = (
-            plan.damaged_backups.clone(),
-            Vec::from_iter(plan.damaged_backups.iter().map(|it| json!({ "reason": it }))),
-        );
+        let mut lines = plan.damaged_backups.clone();
+        let mut entries = Vec::from_iter(lines.iter().map(|it| json!({ "reason": it })));
         for (report, damage) in reports.iter().flat_map(|it| it.damage.iter().map(move |damage| (it, damage))) {
             let (topic, index, start, end) =
                 (report.topic.as_str(), report.partition.partition.0, damage.offsets.start.0, damage.offsets.end.0);
@@ -52,22 +53,32 @@ impl Verify {
                 json!({ "topic": topic, "partition": index, "start": start, "end": end, "reason": damage.reason }),
             );
         }
-        for it in reports.iter().filter(|it| it.may_lack_compacted_values()) {
-            let reason = "it was compacted after the restore point, which slow uploads, an open transaction or a failing partition hold back";
-            lines.push(format!("{}-{}: {reason}", it.topic, it.partition.partition));
-            entries
-                .push(json!({ "topic": it.topic.as_str(), "partition": it.partition.partition.0, "reason": reason }));
+        // While a partition is pending, there is no restore point, and its upload may not have reached the newer values yet.
+        for it in reports.iter().filter(|it| it.may_lack_compacted_values() && !it.is_pending) {
+            lines.push(format!("{}: {COMPACTED}", title(it)));
+            entries.push(entry(it, COMPACTED));
         }
         let is_damaged = !entries.is_empty();
-        for it in reports.iter().filter(|it| it.is_pending) {
-            let reason =
-                "its uploads to this bucket have never caught up; if that lasts, `vltava doctor` names the cause";
-            lines.push(format!("{}-{}: {reason}", it.topic, it.partition.partition));
-            entries
-                .push(json!({ "topic": it.topic.as_str(), "partition": it.partition.partition.0, "reason": reason }));
+        let pending = Vec::from_iter(reports.iter().filter(|it| it.is_pending));
+        if !pending.is_empty() {
+            let (partitions, titles) = (count(pending.len(), "partition"), some(pending.iter().map(|it| title(it))));
+            lines.push(format!("the uploads of {partitions} to this bucket have not caught up yet: {titles}"));
+            entries.extend(pending.iter().map(|it| entry(it, PENDING)));
         }
-        let (bytes, findings, complete_at) =
-            (reports.iter().map(|it| it.bytes).sum::<u64>(), lines.len(), plan.complete_at().map(time));
+        let (status, failure) = if is_damaged {
+            (
+                "damaged",
+                Some("the bucket cannot restore everything; see \"Repair the bucket\" in docs/tiered-storage.md"),
+            )
+        } else if !pending.is_empty() {
+            (
+                "incomplete",
+                Some("the bucket cannot restore everything yet; if that lasts, `vltava doctor` names the cause"),
+            )
+        } else {
+            ("intact", None)
+        };
+        let (bytes, complete_at) = (reports.iter().map(|it| it.bytes).sum::<u64>(), plan.complete_at().map(time));
         let mut notes = Vec::from_iter(reports.iter().flat_map(|it| it.skipped()).chain(plan.excluded_topics()));
         notes.extend(reports.iter().filter_map(PartitionReport::open_transaction));
         notes.extend(kept_objects(&plan, &reports)?);
@@ -79,24 +90,27 @@ impl Verify {
             size(bytes),
             count(reports.len(), "partition"),
             match &complete_at {
-                _ if is_damaged => "damaged".to_owned(),
-                _ if findings > 0 => "incomplete".to_owned(),
+                _ if failure.is_some() => status.to_owned(),
                 Some(at) => format!("intact and restorable to {at}"),
                 None => "intact; the backup has no complete inventory yet, so a missing partition would not show".to_owned(),
             }
         ));
         let json = json!({
             "cluster": plan.cluster_id, "backed_up_at": time(plan.backed_up_at), "complete_at": complete_at, "read": self.read,
-            "partitions": reports.len(), "size_bytes": bytes, "damage": Value::from(entries), "notes": notes,
+            "partitions": reports.len(), "size_bytes": bytes, "status": status, "damage": Value::from(entries), "notes": notes,
         });
         write_out(if self.json { format!("{json}\n") } else { format!("{}\n", printable_lines(&lines.join("\n"))) })?;
-        match findings {
-            0 => Ok(()),
-            _ => Err(CliError::failed(
-                "the bucket cannot restore everything; see \"Repair the bucket\" in docs/tiered-storage.md",
-            )),
-        }
+        failure.map_or(Ok(()), |failure| Err(CliError::failed(failure)))
     }
+}
+
+fn title(report: &PartitionReport) -> String {
+    format!("{}-{}", report.topic, report.partition.partition)
+}
+
+/// A finding about a whole partition.
+fn entry(report: &PartitionReport, reason: &str) -> Value {
+    json!({ "topic": report.topic.as_str(), "partition": report.partition.partition.0, "reason": reason })
 }
 
 /// A note on each partition with objects that no retention deletes.
@@ -104,10 +118,9 @@ fn kept_objects(plan: &Restore, reports: &[PartitionReport]) -> Result<Vec<Strin
     let sizes = for_partitions("listed", reports, |report| plan.kept_bytes(report))?;
     let note = |(report, bytes): (&PartitionReport, u64)| {
         format!(
-            "{}-{}: the bucket keeps {} of objects that a restore or an unclean election has left out, or that are from an \
+            "{}: the bucket keeps {} of objects that a restore or an unclean election has left out, or that are from an \
              earlier copy, until the topic is deleted or purged",
-            report.topic,
-            report.partition.partition,
+            title(report),
             size(bytes)
         )
     };
