@@ -302,6 +302,13 @@ impl Restore {
             .map_err(|error| error.message)
     }
 
+    /// Whether a leader has written to it after the backup. If the backup lacks the topic, it was therefore created later.
+    pub fn is_newer_than_backup(&self, topic: &StoredTopic) -> Result<bool, String> {
+        let is_newer = |offset: u64| offset != STAGED && offset > self.image.offset.unsigned_abs();
+        cluster::has_metadata_offset(&*self.bucket, &self.cluster_id, topic.id, &is_newer)
+            .map_err(|error| error.message)
+    }
+
     /// Plans and applies a purge. Returns whether there were any objects.
     pub fn purge(&self, topic: &StoredTopic) -> Result<bool, String> {
         let purge = self.plan_purge(topic)?;
@@ -312,7 +319,6 @@ impl Restore {
     /// Checks that the objects of a topic that no longer exists, or those of a live topic's removed records, may be deleted. `None`
     /// if there are none.
     pub fn plan_purge(&self, topic: &StoredTopic) -> Result<Option<Purge>, String> {
-        let (bucket, cluster_id) = (&*self.bucket, &*self.cluster_id);
         if let Some(damage) = self.damaged_backups.first() {
             return Err(format!("nothing is purged while the newest metadata backup is damaged: {damage}"));
         }
@@ -323,8 +329,7 @@ impl Restore {
             let partitions = Vec::from_iter(self.for_partitions(topic, plan)?.into_iter().flatten());
             return Ok((!partitions.is_empty()).then_some(Purge::Removed(partitions)));
         }
-        let is_newer = |offset: u64| offset != STAGED && offset > self.image.offset.unsigned_abs();
-        if cluster::has_metadata_offset(bucket, cluster_id, topic.id, &is_newer).map_err(|error| error.message)? {
+        if self.is_newer_than_backup(topic)? {
             return Err(format!("topic {} is newer than the last metadata backup, and may still exist", topic.id));
         }
         Ok(Some(Purge::Topic(topic.id)))

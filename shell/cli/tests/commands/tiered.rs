@@ -2,8 +2,9 @@
 
 use crate::world::World;
 use std::path::Path;
+use std::process::Command;
 use std::time::{Duration, Instant};
-use vltava_process::{Serve, vltava};
+use vltava_process::{Scratch, Serve, vltava};
 
 const SETTINGS: &str = "listeners=PLAINTEXT://127.0.0.1:PORT0
 log.dirs=FOLDER
@@ -101,7 +102,7 @@ fn a_new_bucket_is_incomplete_and_damaged_only_if_it_loses_an_object() {
     assert!(world.run(&format!("{verify} --json")).contains("\"status\":\"incomplete\""));
 
     world.stop_node(0);
-    let removed = std::process::Command::new("find").args([bucket.as_str(), "-name", "*.log", "-delete"]).status();
+    let removed = Command::new("find").args([bucket.as_str(), "-name", "*.log", "-delete"]).status();
     assert!(removed.expect("find is installed").success());
     let report = world.run(&verify);
     assert!(report.contains(".log does not exist") && report.contains(", damaged\n"), "{report}");
@@ -120,7 +121,7 @@ fn undeleting_from_a_copy_of_the_bucket_is_not_reported_as_success() {
         world.run(&dry_run).contains("\"end\":10")
     };
     wait(&world, "the copy", || {
-        let mut command = std::process::Command::new("cp");
+        let mut command = Command::new("cp");
         is_uploaded(&bucket) && command.arg("-rT").args([&bucket, &copy]).status().is_ok() && is_uploaded(&copy)
     });
     let undelete = |name, from: &Path| {
@@ -147,7 +148,7 @@ fn undelete_and_purge_consider_every_topic_of_a_name() {
     world.run("topic create rivers --partitions 1");
     produce(&world, 0..20);
     wait(&world, "the copy", || {
-        let mut command = std::process::Command::new("cp");
+        let mut command = Command::new("cp");
         let is_uploaded = |bucket: &Path| run(&dry_run, bucket).contains("\"end\":20");
         is_uploaded(&bucket) && command.arg("-rT").args([&bucket, &copy]).status().is_ok() && is_uploaded(&copy)
     });
@@ -171,6 +172,46 @@ fn undelete_and_purge_consider_every_topic_of_a_name() {
     assert!(run("bucket purge rivers --dry-run", &copy).contains("nothing is purged"));
     drop(world);
     [bucket, copy].iter().try_for_each(std::fs::remove_dir_all).expect("the test owns the buckets");
+}
+
+/// Two brokers with the topic `rivers`, and the `--from` option for a copy of their bucket whose metadata backups lack it.
+fn with_topic_newer_than_backup(directory: &Scratch) -> (World, String) {
+    let [bucket, copy] = ["bucket", "copy"].map(|name| directory.join(name).display().to_string());
+    let node = |id: usize, roles: &str| {
+        format!(
+            "{}node.id={id}\nprocess.roles={roles}\ncontroller.quorum.voters=0@127.0.0.1:PORT0\n\
+             vltava.remote.storage.url=file://{bucket}\n",
+            SETTINGS.replace("PORT0", &format!("PORT{id}"))
+        )
+    };
+    let world = World::of_files(&[&node(0, "broker,controller"), &node(1, "broker")]);
+    let succeeds = |command: &str| world.feed(command, b"").status.success();
+    let shell = |script: String| Command::new("sh").args(["-c", &script]).status().is_ok_and(|it| it.success());
+    let from = format!("--from 'file://{copy}'");
+    wait(&world, "both brokers", || succeeds("topic create lakes --partitions 1 --replication-factor 2"));
+    wait(&world, "a backup", || {
+        shell(format!("cp -rT '{bucket}' '{copy}'")) && succeeds(&format!("bucket deleted {from}"))
+    });
+    assert!(succeeds("topic create rivers --partitions 1 --replication-factor 1"));
+    produce(&world, 0..10);
+    let dry_run = format!("bucket undelete rivers --as other --dry-run --json {from}");
+    wait(&world, "the upload", || {
+        shell(format!("cp -r '{bucket}'/*/topics '{copy}'/*/")) && world.run(&dry_run).contains("\"end\":10")
+    });
+    (world, from)
+}
+
+#[test]
+fn a_topic_that_is_newer_than_the_backup_counts_as_live_and_is_not_purged() {
+    let directory = Scratch::new(env!("CARGO_TARGET_TMPDIR"), "new-topic");
+    let (world, from) = with_topic_newer_than_backup(&directory);
+    let listed = world.run(&format!("bucket deleted {from}"));
+    assert!(listed.contains("has no deleted topics") && listed.contains("count as live: rivers."), "{listed}");
+    let checked = || world.run(&format!("bucket deleted {from} --bootstrap {}", world.bootstrap()));
+    assert!(!checked().contains("rivers"), "{}", checked());
+    world.run("topic delete rivers");
+    wait(&world, "the deletion", || checked().contains("pending"));
+    assert!(world.run(&format!("bucket purge rivers {from}")).contains("may still exist"));
 }
 
 #[test]
@@ -257,12 +298,7 @@ fn a_bucket_of_format_3_is_verified_and_restored() {
     std::fs::create_dir_all(&bucket).expect("the temporary directory is writable");
     let archive = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/commands/bucket-f2c0cdb.tar.gz");
     assert!(
-        std::process::Command::new("tar")
-            .args(["-xzf", archive, "-C"])
-            .arg(&bucket)
-            .status()
-            .expect("tar is installed")
-            .success()
+        Command::new("tar").args(["-xzf", archive, "-C"]).arg(&bucket).status().expect("tar is installed").success()
     );
     let settings = format!("{SETTINGS}vltava.remote.storage.url=file://{}\n", bucket.display());
     let world = World::of_prepared_files(&[&settings], |file| {

@@ -5,18 +5,19 @@ use super::{Source, time};
 use clap::Args;
 use serde_json::json;
 use server::restore::{Depth, Restore, StoredPartition, StoredTopic, TopicState};
+use std::collections::BTreeMap;
 use std::path::PathBuf;
 use terminal::error::CliError;
-use terminal::output::write_out;
+use terminal::output::{some, write_out};
 use terminal::session::{Connection, Session};
-use terminal::table::Table;
+use terminal::table::{Table, printable};
 use vltava_client::{ErrorCode, TopicId};
 
 /// List the deleted topics and records that the bucket still has.
 ///
 /// REMOVED counts the offsets that retention or `delete-records` has removed. A topic that still exists is listed as
-/// live if it has such offsets. The state unknown means that the last metadata backup lacks the topic, usually because
-/// it was just created.
+/// live if it has such offsets. The state unknown means that a restore has left the topic out, or that an undelete has
+/// not finished.
 #[derive(Debug, Args)]
 #[command(after_help = "A deletion takes up to 30 s to reach the bucket. With --bootstrap or --command-config, \
 topics that the cluster has just deleted are listed too, as pending.")]
@@ -37,16 +38,19 @@ pub struct Deleted {
     json: bool,
 }
 
+/// Whether the cluster has a topic, as far as it has told.
+type Existence = BTreeMap<TopicId, bool>;
+
 impl Deleted {
     pub fn run(&self) -> Result<(), CliError> {
         let plan = self.source.open(&[], Depth::Listing)?;
         let topics = plan.stored_topics().map_err(CliError::failed)?;
-        let mut gone = Vec::new();
+        let mut existence = Existence::new();
         if let Some(connection) = self.connection() {
-            connection.run(async |session| pending(session, &plan, &topics).await.map(|found| gone = found))?;
+            connection.run(async |session| look_up(session, &plan, &topics).await.map(|found| existence = found))?;
         }
         // Outside the session, because requests to the bucket block on a runtime of their own.
-        self.print(&plan, &topics, &gone)
+        self.print(&plan, &topics, &existence)
     }
 
     /// The variable alone does not make the command connect: it must work while the cluster is down.
@@ -59,17 +63,26 @@ impl Deleted {
         })
     }
 
-    fn print(&self, plan: &Restore, topics: &[StoredTopic], pending: &[TopicId]) -> Result<(), CliError> {
+    fn print(&self, plan: &Restore, topics: &[StoredTopic], existence: &Existence) -> Result<(), CliError> {
         let mut table =
             Table::new("topic, id, state, deleted_at=DELETED, >partitions, >offsets, >removed_offsets=REMOVED");
+        let mut unconfirmed = Vec::new();
         for topic in topics {
             let partitions = plan.stored_partitions(topic).map_err(CliError::failed)?;
+            let exists = existence.get(&topic.id).copied();
+            let is_new =
+                topic.state == TopicState::Unknown && plan.is_newer_than_backup(topic).map_err(CliError::failed)?;
+            if is_new && exists.is_none() {
+                unconfirmed.push(topic.name.to_string());
+            }
             let (state, at) = match topic.state {
-                TopicState::Live if pending.contains(&topic.id) => ("pending", None),
-                TopicState::Live if !partitions.iter().any(StoredPartition::has_removed) => continue,
-                TopicState::Live => ("live", None),
                 TopicState::Deleted { at } => ("deleted", Some(time(at))),
-                TopicState::Unknown => ("unknown", None),
+                TopicState::Unknown if !is_new && exists != Some(true) => ("unknown", None),
+                TopicState::Live | TopicState::Unknown if exists == Some(false) => ("pending", None),
+                TopicState::Live | TopicState::Unknown if !partitions.iter().any(StoredPartition::has_removed) => {
+                    continue;
+                }
+                TopicState::Live | TopicState::Unknown => ("live", None),
             };
             let offsets: i64 = partitions.iter().map(|it| it.offsets.end.minus(it.offsets.start)).sum();
             let lost: i64 =
@@ -90,6 +103,14 @@ impl Deleted {
             (false, true) => "the bucket has no deleted topics or records\n".to_owned(),
             (false, false) => table.to_string(),
         })?;
+        if !unconfirmed.is_empty() {
+            let names = some(unconfirmed.into_iter());
+            eprintln!(
+                "note: these topics are newer than the last metadata backup, and count as live: {}. Add --bootstrap to check \
+                 that the cluster still has them",
+                printable(&names)
+            );
+        }
         if !self.json {
             let at = time(plan.backed_up_at);
             eprintln!("note: a deletion takes up to 30 s to reach the bucket, whose last metadata backup is of {at}");
@@ -98,21 +119,26 @@ impl Deleted {
     }
 }
 
-/// The topics of the last metadata backup that the cluster no longer has.
-async fn pending(session: &Session, plan: &Restore, topics: &[StoredTopic]) -> Result<Vec<TopicId>, CliError> {
-    let (listed, mut pending) = (overview(session, plan).await?.topics, Vec::new());
-    for topic in topics.iter().filter(|it| it.state == TopicState::Live && listed.iter().all(|known| known.id != it.id))
-    {
+/// Checks which of the topics without a recorded deletion the cluster has.
+async fn look_up(session: &Session, plan: &Restore, topics: &[StoredTopic]) -> Result<Existence, CliError> {
+    let mut existence = Existence::from_iter(overview(session, plan).await?.topics.iter().map(|it| (it.id, true)));
+    for topic in topics {
+        if existence.contains_key(&topic.id)
+            || topic.name.is_empty()
+            || matches!(topic.state, TopicState::Deleted { .. })
+        {
+            continue;
+        }
         // The list also lacks the topics that this user may not describe.
-        let is_gone = match session.client.topic(topic.name.as_str()).await {
-            Ok(current) => current.id != topic.id,
-            Err(error) if error.code() == Some(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION) => true,
-            Err(error) if error.code() == Some(ErrorCode::TOPIC_AUTHORIZATION_FAILED) => false,
+        let exists = match session.client.topic(topic.name.as_str()).await {
+            Ok(current) => current.id == topic.id,
+            Err(error) if error.code() == Some(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION) => false,
+            Err(error) if error.code() == Some(ErrorCode::TOPIC_AUTHORIZATION_FAILED) => continue,
             Err(error) => return Err(session.context(format!("describing topic `{}`", topic.name))(error)),
         };
-        pending.extend(is_gone.then_some(topic.id));
+        existence.insert(topic.id, exists);
     }
-    Ok(pending)
+    Ok(existence)
 }
 
 /// The topics with this name or id; at least one.
