@@ -215,6 +215,18 @@ fn a_topic_that_is_newer_than_the_backup_counts_as_live_and_is_not_purged() {
 }
 
 #[test]
+fn a_topic_without_metadata_in_the_bucket_is_undeleted_with_enough_replicas() {
+    let directory = Scratch::new(env!("CARGO_TARGET_TMPDIR"), "undeleted-replicas");
+    let (world, from) = with_topic_newer_than_backup(&directory);
+    let dry_run = || world.run(&format!("bucket undelete rivers --as other --dry-run {from}"));
+    assert!(dry_run().contains("the copy has 1 replica,"), "the cluster still has the original: {}", dry_run());
+    world.run("topic delete rivers");
+    wait(&world, "the deletion", || dry_run().contains("the copy has 2 replicas,"));
+    world.run(&format!("bucket undelete rivers --as other {from}"));
+    wait(&world, "the new topic", || world.run("topic describe other --json").contains("\"replication_factor\":2"));
+}
+
+#[test]
 fn a_cluster_default_without_effect_gets_a_note() {
     let output = World::start().feed("config alter --broker default remote.log.reader.threads=12", b"");
     let errors = String::from_utf8_lossy(&output.stderr);

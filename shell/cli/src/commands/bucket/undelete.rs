@@ -9,7 +9,10 @@ use std::ops::Range;
 use terminal::error::CliError;
 use terminal::session::{Connection, DryRun, Session};
 use terminal::table::{Table, count, printable};
-use vltava_client::{ErrorCode, NewTopic, Offset, OffsetAt, PartitionIndex, Text, TopicPartition};
+use vltava_client::{ErrorCode, NewTopic, Offset, OffsetAt, Overview, PartitionIndex, Resource, Text, TopicPartition};
+
+/// For a topic whose replication factor is lost. The cluster's default is usually 1, which one failed disk would lose again.
+const REPLICAS_MIN: usize = 3;
 
 /// Bring a deleted topic, or a topic's removed records, back as a new topic.
 ///
@@ -21,6 +24,8 @@ use vltava_client::{ErrorCode, NewTopic, Offset, OffsetAt, PartitionIndex, Text,
 /// period ends during the copy, and count the missing records that the last metadata backup knew about.
 ///
 /// A topic that no metadata backup knows gets default configs, and partitions up to the last one with uploaded records.
+/// Unless it still exists, it gets three replicas, or default.replication.factor if that is higher.
+///
 /// If an offset was uploaded twice, because the backup was disabled for a time and the leader changed, the later upload
 /// wins, and a note says so.
 #[derive(Debug, Args)]
@@ -85,13 +90,19 @@ impl Request {
             self.name.as_deref().map_or(topic.name.clone(), Text::from),
             restore::new_topic_id().map_err(CliError::failed)?,
         );
-        let replicas = topic.replication_factor.and_then(|count| count.min(overview.brokers.len()).try_into().ok());
+        let replicas = match self.replication_factor {
+            Some(replicas) => replicas,
+            None => {
+                let original = original_replicas(session, &overview, topic).await;
+                original.min(overview.brokers.len()).try_into().unwrap_or(i16::MAX)
+            }
+        };
         let mut configs = topic.copy_configs(partitions, with_removed);
         configs.push((restore::TOPIC_ID.into(), id.to_string().into()));
         let new = NewTopic {
             name: name.clone(),
             partitions: Some(topic.partition_count),
-            replication_factor: self.replication_factor.or(replicas),
+            replication_factor: Some(replicas),
             configs,
             assignment: Vec::new(),
         };
@@ -137,8 +148,9 @@ impl Request {
         }
         if topic.replication_factor.is_none() {
             eprintln!(
-                "note: the bucket lacks this topic's metadata, so the copy has default configs, and no partitions after {}, the last \
-                 with uploaded records. If the original had more, add them with `vltava topic alter --partitions` before producing",
+                "note: the bucket lacks this topic's metadata, so the copy has {}, default configs, and no partitions after {}, \
+                 the last with uploaded records. If the original had more, add them with `vltava topic alter --partitions` before producing",
+                count(replicas, "replica"),
                 topic.partition_count - 1
             );
         }
@@ -204,6 +216,19 @@ impl Request {
             || format!("{verb} topic {} with unlimited retention\nsource: topic id {}\n\n{table}\nRecords that were never uploaded are not included.\n", printable(name), describe(topic, exists)),
         )
     }
+}
+
+/// The topic's replication factor in the bucket, or else in the cluster. If neither has it, a safe guess.
+async fn original_replicas(session: &Session, overview: &Overview, topic: &StoredTopic) -> usize {
+    let live = overview.topics.iter().find(|it| it.id == topic.id).and_then(|it| it.partitions.first());
+    if let Some(replicas) = topic.replication_factor.or(live.map(|it| it.replicas.len())) {
+        return replicas;
+    }
+    let Some(broker) = overview.brokers.first() else { return REPLICAS_MIN };
+    // The user need not have the permission to describe configs.
+    let configs = session.client.configs(Resource::Broker(broker.node.to_string().into())).await.unwrap_or_default();
+    let default = configs.iter().find(|it| it.name == "default.replication.factor");
+    default.and_then(|it| it.value.as_deref()?.parse::<usize>().ok()).unwrap_or(0).max(REPLICAS_MIN)
 }
 
 /// A copy of the bucket has the same cluster id, but the brokers do not read it.
