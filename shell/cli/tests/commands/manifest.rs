@@ -301,7 +301,7 @@ fn what_cannot_be_read_is_neither_verified_nor_empty() {
             $ vltava diff none.yaml --prune acls $ALICE | grep -c 'needs --allow lockout'
             2
             $ vltava apply none.yaml --prune acls --allow={lockout,exposure} --timeout 5 $ALICE >/dev/null
-            vltava: cannot verify the result: listing ACLs:  (CLUSTER_AUTHORIZATION_FAILED); check the principal's ACLs with `vltava acl why`; all changes were accepted
+            vltava: cannot verify the result: listing ACLs: CLUSTER_AUTHORIZATION_FAILED; check the principal's ACLs with `vltava acl why`; all changes were accepted
             exit 5
         "#]],
     );

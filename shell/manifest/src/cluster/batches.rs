@@ -143,7 +143,7 @@ pub fn check(topic: &str, code: ErrorCode, message: Option<&Text>) -> Result<(),
     if code.is_ok() {
         return Ok(());
     }
-    let why = message.map(|it| format!(": {it}")).unwrap_or_default();
+    let why = message.filter(|it| !it.is_empty()).map(|it| format!(": {it}")).unwrap_or_default();
     Err(Refused { code, message: Some(format!("topic {topic}{why}")) })
 }
 

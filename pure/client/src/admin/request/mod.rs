@@ -92,7 +92,9 @@ impl Refused {
         }
     }
 
+    /// An empty message counts as none. It is the protocol's default, which brokers send with many denials.
     pub(crate) fn check(code: ErrorCode, message: Option<&Text>) -> Result<(), Refused> {
+        let message = message.filter(|message| !message.is_empty());
         if code.is_ok() { Ok(()) } else { Err(Refused { code, message: message.map(Text::to_string) }) }
     }
 

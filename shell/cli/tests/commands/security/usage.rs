@@ -29,6 +29,12 @@ fn top_shows_a_client_whose_first_request_is_still_arriving() {
 }
 
 #[test]
+fn a_denial_without_a_broker_message_shows_only_its_code() {
+    let (node, as_alice) = (Node::started(&[PLAIN, AUTHORIZER]), AS_ROOT.replace("root", "alice"));
+    node.refuse(&format!("vltava acl list {as_alice}"), "listing ACLs: CLUSTER_AUTHORIZATION_FAILED; check");
+}
+
+#[test]
 fn top_names_clients_and_only_the_topics_that_the_caller_may_describe() {
     let node = Node::started(&[PLAIN, AUTHORIZER]);
     let as_alice = AS_ROOT.replace("root", "alice");
