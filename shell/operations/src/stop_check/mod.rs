@@ -10,14 +10,17 @@ use crate::conditions::{Conditions, DEGRADED};
 use crate::error::{OperationError, is_denial};
 use crate::health::is_silent;
 use crate::session::{AdminSession, all};
+use crate::text::{name, some};
 use metadata::health::{self, Trait};
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
-use vltava_client::{Error, NodeId, StopReason};
+use vltava_client::{Error, NodeId, StopReason, Topic, TopicPartition};
 
 /// For a request that a reachable broker responds to at once.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(3);
+/// The kind of a reason that names offline partitions.
+const LEADERLESS: &str = "leaderless";
 
 /// Why a node should not stop.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -26,13 +29,18 @@ pub struct Reason {
     /// A stable identifier, which `metadata::health` defines.
     pub kind: String,
     pub message: String,
-    /// Waiting can help. Otherwise the cluster has too few replicas or voters to stay available.
+    /// Waiting can help. Otherwise there are too few replicas or voters to stay available, or partitions are already offline.
     pub is_temporary: bool,
 }
 
 impl Reason {
     pub fn temporary(node: NodeId, kind: &str, message: impl Into<String>) -> Reason {
         Reason { node, kind: kind.to_owned(), message: message.into(), is_temporary: true }
+    }
+
+    /// Whether it is a downtime that the stop itself would cause, which an operator can accept.
+    pub fn is_downtime(&self) -> bool {
+        !self.is_temporary && self.kind != LEADERLESS
     }
 
     pub fn json(&self) -> Value {
@@ -98,6 +106,14 @@ impl Nodes {
         }
         let mut found = reasons(session, self.known.iter().copied().collect(), &self.live).await?;
         found.extend(self.down.iter().map(|node| down(*node, self.live.contains(node))));
+        if !found.iter().any(|reason| reason.is_temporary) {
+            let overview = session.request("describing the cluster", session.client().overview()).await?;
+            let visible = offline(&overview.topics, &self.live);
+            if visible.is_empty() {
+                found.extend(hidden_offline(session, &self.live).await);
+            }
+            found.extend(visible);
+        }
         found.sort_by_key(|reason| reason.node);
         Ok(found)
     }
@@ -112,7 +128,41 @@ fn down(node: NodeId, is_unfenced: bool) -> Reason {
     Reason::temporary(node, "down", message)
 }
 
-/// The reasons against stopping a node. Without one, those against any node, and the nodes that are down.
+/// The offline partitions, which must halt a rolling restart. The brokers do not object to those in a failed directory, so
+/// that its node can be stopped for the repair.
+fn offline(topics: &[Topic], live: &BTreeSet<NodeId>) -> Vec<Reason> {
+    let mut by_node: BTreeMap<NodeId, Vec<TopicPartition>> = BTreeMap::new();
+    for topic in topics {
+        for partition in topic.partitions.iter().filter(|partition| partition.leader.is_none()) {
+            let absent = partition.replicas.iter().find(|node| !live.contains(*node));
+            if let Some(node) = absent.or(partition.replicas.first()) {
+                by_node.entry(*node).or_default().push((topic.name.clone(), partition.index));
+            }
+        }
+    }
+    let reason = |(node, partitions): (NodeId, Vec<TopicPartition>)| Reason {
+        node,
+        kind: LEADERLESS.to_owned(),
+        message: format!("partitions are offline: {}", some(partitions.iter().map(name))),
+        // Kafka before 4.0 does not list a broker that is down, so no other reason waits for it.
+        is_temporary: !live.contains(&node),
+    };
+    by_node.into_iter().map(reason).collect()
+}
+
+/// Metadata omits the topics that the principal may not describe, but every broker's health counts their offline partitions.
+async fn hidden_offline(session: &dyn AdminSession, live: &BTreeSet<NodeId>) -> Option<Reason> {
+    for node in live.iter().copied() {
+        if let Ok(issues) = session.with_short_timeout(session.client().health_issues(node)).await {
+            let issue = issues.into_iter().find(|issue| issue.kind == LEADERLESS)?;
+            return Some(Reason { node, kind: issue.kind, message: issue.message, is_temporary: false });
+        }
+    }
+    None
+}
+
+/// The reasons against stopping a node. Without one, those against any node, the nodes that are down, and the offline
+/// partitions.
 pub async fn check(session: &dyn AdminSession, node: Option<NodeId>) -> Result<Vec<Reason>, OperationError> {
     Nodes::read(session).await?.check(session, node).await
 }

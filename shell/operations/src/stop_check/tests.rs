@@ -4,7 +4,8 @@ use super::fallback::{Observed, caught_up_since};
 use expect_test::expect;
 use std::collections::BTreeMap;
 use vltava_client::{
-    ErrorCode, LeaderEpoch, NodeId, Offset, Partition, PartitionIndex, Quorum, QuorumReplica, Timestamp, Uuid,
+    ErrorCode, LeaderEpoch, NodeId, Offset, Partition, PartitionIndex, Quorum, QuorumReplica, Timestamp, Topic,
+    TopicId, Uuid,
 };
 
 fn ids<T: FromIterator<NodeId>>(digits: &str) -> T {
@@ -67,6 +68,23 @@ fn the_quorum_and_the_partitions_must_stay_available() {
         replicas 23 isr 2 min 1; unfenced 12 -> 2:under_replicated
     "#]]
     .assert_eq(&scripts.lines().map(str::trim).map(line).collect::<String>());
+}
+
+#[test]
+fn an_offline_partition_is_never_an_acceptable_downtime() {
+    // Each reason's node, and whether waiting can help.
+    let reasons = |script: &str| -> Vec<(i32, bool)> {
+        let it = observed(script);
+        let partitions = it.partitions.into_iter().map(|(_, state)| state).collect();
+        let topic =
+            Topic { name: "a".into(), id: TopicId::default(), is_internal: false, error: ErrorCode::NONE, partitions };
+        let found = super::offline(&[topic], &it.unfenced);
+        assert!(found.iter().all(|reason| !reason.is_downtime() && reason.message == "partitions are offline: a-0"));
+        found.iter().map(|reason| (reason.node.0, reason.is_temporary)).collect()
+    };
+    assert!(reasons("replicas 23 isr 2 min 1").is_empty());
+    assert_eq!(reasons("replicas 23 isr - min 1"), [(2, false)]);
+    assert_eq!(reasons("replicas 23 isr - min 1; unfenced 12"), [(3, true)]);
 }
 
 #[test]

@@ -24,7 +24,7 @@ const CONFIRMATIONS: u32 = 3;
 #[derive(Debug, Args)]
 #[command(
     after_help = "It checks ISRs, the quorum, repairs, moves and uploads, and exits with 0 only if the answer is \
-yes. Without an id, all nodes must be running, and any one of them may then be stopped.
+yes. Without an id, all nodes must be running and no partition may be offline. Any one node may then be stopped.
 
 Examples:
   vltava broker can-stop 3 --wait
@@ -55,7 +55,7 @@ impl CanStop {
 
     fn report(&self, session: &Session, reasons: &[Reason]) -> Result<(), CliError> {
         let who = self.node.map_or("any one node".to_owned(), |node| format!("node {node}"));
-        let may_stop = reasons.iter().all(|reason| self.allow_downtime && !reason.is_temporary);
+        let may_stop = reasons.iter().all(|reason| self.allow_downtime && reason.is_downtime());
         let table = table(reasons);
         let listed = if table.is_empty() { String::new() } else { table.to_string() };
         session.print(
@@ -97,7 +97,9 @@ pub(super) fn table(reasons: &[Reason]) -> Table {
 }
 
 pub(super) fn refusal(who: &str, reasons: &[Reason], allows_downtime: bool) -> CliError {
-    CliError::failed(if !allows_downtime && reasons.iter().any(|reason| !reason.is_temporary) {
+    CliError::failed(if reasons.iter().any(|reason| !reason.is_temporary && !reason.is_downtime()) {
+        "partitions are already offline; see `vltava doctor`, or pass an id to check only that node".to_owned()
+    } else if !allows_downtime && reasons.iter().any(Reason::is_downtime) {
         format!("stopping {who} causes downtime; use --allow-downtime to accept that")
     } else {
         format!("do not stop {who} now; use --wait to wait")

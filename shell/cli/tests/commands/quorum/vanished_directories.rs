@@ -6,9 +6,14 @@ use std::time::{Duration, Instant};
 
 /// One node with the metadata log in `1`, and records in `1` and `extra`.
 fn start() -> Cluster {
+    start_with("")
+}
+
+fn start_with(flags: &str) -> Cluster {
     let mut cluster = Cluster::new();
     let (address, http) = (cluster.address(1), cluster.ports[3]);
-    cluster.spawn(1, &format!("--data-dir 1,extra --listen {address} --set vltava.http.listen=127.0.0.1:{http}"));
+    let listen = format!("--listen {address} --set vltava.http.listen=127.0.0.1:{http}");
+    cluster.spawn(1, &format!("--data-dir 1,extra {listen} {flags}"));
     cluster.until(|| cluster.log(1).contains("is ready"));
     cluster.ok(1, "topic create rivers --partitions 8");
     fs::write(cluster.root.join("input"), "record\n").unwrap();
@@ -50,6 +55,29 @@ fn an_unmounted_directory_goes_offline_without_a_request() {
     assert_eq!(errors(&cluster), [false, true]);
     cluster.processes.get_mut(&1).unwrap().stop(vltava_process::DEADLINE).unwrap();
     assert_eq!(fs::read_dir(cluster.root.join("extra")).unwrap().count(), 0);
+}
+
+#[test]
+fn offline_partitions_halt_a_rolling_restart_but_not_the_repair_of_their_node() {
+    let cluster = start();
+    let gate = "broker can-stop --wait --allow-downtime";
+    cluster.ok(1, gate);
+    unmount(&cluster, "extra");
+    cluster.until(|| cluster.run(1, gate).is_err_and(|error| error.contains("partitions are already offline")));
+    cluster.ok(1, "broker can-stop 1 --wait --allow-downtime");
+}
+
+#[test]
+fn offline_partitions_halt_a_rolling_restart_even_if_the_caller_may_not_describe_them() {
+    let class = "org.apache.kafka.metadata.authorizer.StandardAuthorizer";
+    let cluster = start_with(&format!("--set authorizer.class.name={class} --set allow.everyone.if.no.acl.found=true"));
+    let acl = "--add --allow-principal User:alice --operation Read --topic rivers";
+    cluster.run(1, &format!("kafka-acls --bootstrap-server {} {acl}", cluster.address(1))).unwrap();
+    cluster.until(|| cluster.run(1, "topic describe rivers").is_err());
+    let gate = "broker can-stop --wait --allow-downtime";
+    cluster.ok(1, gate);
+    unmount(&cluster, "extra");
+    cluster.until(|| cluster.run(1, gate).is_err_and(|error| error.contains("partitions are already offline")));
 }
 
 #[test]
