@@ -9,7 +9,6 @@ use server::acl::{ANY, Acl, Authorizer, Cidr, Permission, WILDCARD_PRINCIPAL};
 use server::config::{Config, ConsoleListener, Listener};
 use server::extension::{Extension, NodeView};
 use server::memory::Pool;
-use server::setting;
 use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
@@ -46,10 +45,9 @@ pub fn prepare(config: &Config, front: Option<Front>) -> Option<(Extension, Bann
     let banner = Banner { is_https, is_open_to_other_hosts, unavailable: console.listener.as_ref().err().cloned() };
     let (listeners, id) = (config.listeners.clone(), config.settings.node_id().0);
     let authorizer = Authorizer::of(&config.settings);
-    let audited = config.settings.get(setting!("vltava.audit.events")).iter().map(ToString::to_string).collect();
     let registry = own_registry(config, front, has_sign_in);
     let extension = move |addresses: &[SocketAddr], view| {
-        let node = Node { id, view, authorizer, audited, listener: console.listener.clone().ok() };
+        let node = Node { id, view, authorizer, listener: console.listener.clone().ok() };
         web_console::router(Options {
             cluster: console.listener.map(|chosen| cluster(&listeners[chosen.index], addresses[chosen.index], chosen)),
             is_read_only: console.is_read_only,
@@ -105,8 +103,6 @@ fn cluster(listener: &Listener, bound: SocketAddr, chosen: ConsoleListener) -> C
 struct Node {
     id: i32,
     view: NodeView,
-    /// The categories of the audit log.
-    audited: Vec<String>,
     authorizer: Option<Authorizer>,
     listener: Option<ConsoleListener>,
 }
@@ -143,9 +139,7 @@ impl LocalNode for Node {
     }
 
     fn audit(&self, categories: &[&str], event: serde_json::Value) {
-        if self.audited.iter().any(|it| categories.contains(&it.as_str())) {
-            self.view.audit(event);
-        }
+        self.view.audit_if_enabled(categories, event);
     }
 
     fn acls(&self) -> Option<&dyn LocalAcls> {

@@ -7,7 +7,6 @@ use server::acl::Authorizer;
 use server::config::{Address, Config, DynamicSecurity, Listener, RegistryApi};
 use server::extension::NodeView;
 use server::service::{self, Socket};
-use server::setting;
 use std::net::{Ipv4Addr, SocketAddr, TcpListener};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -47,7 +46,6 @@ impl Hosted {
             inter_broker: settings.inter_broker,
             advertised: settings.advertised.clone(),
             api_listener: api.map_or(settings.inter_broker, |api| api.listener),
-            audited: config.settings.get(setting!("vltava.audit.events")).iter().map(ToString::to_string).collect(),
         });
         let level = Compatibility::from_name(&settings.compatibility);
         let registry = Registry::new(registry::Options {
@@ -135,8 +133,6 @@ struct Node {
     inter_broker: usize,
     advertised: Option<Address>,
     api_listener: usize,
-    /// The categories of the audit log.
-    audited: Vec<String>,
 }
 
 impl registry::Node for Node {
@@ -213,9 +209,8 @@ impl Host for Node {
     }
 
     fn audit(&self, categories: &[&str], event: serde_json::Value) {
-        let is_audited = self.audited.iter().any(|it| categories.contains(&it.as_str()));
-        if let Some((view, _)) = self.running.get().filter(|_| is_audited) {
-            view.audit(event);
+        if let Some((view, _)) = self.running.get() {
+            view.audit_if_enabled(categories, event);
         }
     }
 }

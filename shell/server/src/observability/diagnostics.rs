@@ -50,7 +50,7 @@ pub(crate) async fn serve(mut requests: Requests, sources: Arc<Sources>) {
             diagnostics.metrics = without_url_secrets(&metrics);
         }
         // The shard may have stopped.
-        let _ = sources.shards[0].send(Mail::Diagnosed { ticket, diagnostics });
+        let _ = sources.view.shards[0].send(Mail::Diagnosed { ticket, diagnostics });
     }
 }
 

@@ -9,6 +9,7 @@ use crate::security::tls;
 use axum::Router;
 use axum::serve::ListenerExt;
 use broker::acl::AclIndex;
+use broker::types::Text;
 use broker::types::memory::Budget;
 use broker::{AccessState, HealthIssue, bucket_bound_us};
 use std::net::{SocketAddr, TcpListener};
@@ -26,7 +27,8 @@ pub struct NodeView {
     pub(crate) shards: Vec<Mailbox>,
     pub(crate) watchdog: Arc<Watchdog>,
     pub(crate) audit: Audit,
-    pub(crate) budget: Arc<Budget>,
+    /// `vltava.audit.events`
+    pub(crate) audited: Vec<Text>,
 }
 
 impl fmt::Debug for NodeView {
@@ -48,7 +50,7 @@ impl NodeView {
     /// The process's memory budget.
     #[must_use]
     pub fn budget(&self) -> &Arc<Budget> {
-        &self.budget
+        self.watchdog.memory.budget()
     }
 
     #[must_use]
@@ -59,6 +61,13 @@ impl NodeView {
     /// Adds a JSON object to the audit log, with the time.
     pub fn audit(&self, event: serde_json::Value) {
         self.audit.note_object(event);
+    }
+
+    /// As `audit`, if `vltava.audit.events` has one of the categories.
+    pub fn audit_if_enabled(&self, categories: &[&str], event: serde_json::Value) {
+        if self.audited.iter().any(|it| categories.contains(&it.as_str())) {
+            self.audit(event);
+        }
     }
 
     /// What `/health` lists.

@@ -5,14 +5,11 @@
 use crate::config::Config;
 use crate::network::connection_limits::ConnectionLimiter;
 use crate::network::listener;
-use crate::network::memory::NetworkMemory;
 use crate::observability::extension::{self, Extension, NodeView};
 use crate::observability::http_memory::{self, HttpMemory};
 use crate::observability::metrics::History;
 use crate::observability::metrics_page::{self, Batched, Snapshot};
-use crate::observability::watchdog::Watchdog;
 use crate::runtime::mailbox::{Mail, Mailbox};
-use crate::security::audit::Audit;
 use crate::security::tls;
 use crate::zookeeper::metadata_store::SharedMetrics;
 use axum::Router;
@@ -24,7 +21,6 @@ use axum::routing::get;
 use base64ct::{Base64, Encoding};
 use broker::sasl::Digest;
 use broker::types::NodeId;
-use broker::types::memory::Budget;
 use broker::{HealthIssue, MetricsSnapshot};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{SocketAddr, TcpListener};
@@ -47,20 +43,18 @@ pub const NODE_ID_HEADER: &str = "vltava-node-id";
 /// The sources of metrics and health checks.
 pub struct Sources {
     pub node: NodeId,
-    pub shards: Vec<Mailbox>,
-    pub budget: Arc<Budget>,
-    pub memory: Arc<NetworkMemory>,
+    pub view: NodeView,
     pub connections: Arc<ConnectionLimiter>,
     pub zookeeper: SharedMetrics,
-    pub watchdog: Arc<Watchdog>,
     pub started: Instant,
     pub history: Mutex<History>,
     pub snapshots: Batched<Snapshot>,
 }
 
 impl Sources {
-    fn view(&self, audit: Audit) -> NodeView {
-        NodeView { shards: self.shards.clone(), watchdog: self.watchdog.clone(), audit, budget: self.budget.clone() }
+    pub fn new(node: NodeId, view: NodeView, connections: Arc<ConnectionLimiter>) -> Arc<Sources> {
+        let (zookeeper, history, snapshots) = Default::default();
+        Arc::new(Sources { node, view, connections, zookeeper, started: Instant::now(), history, snapshots })
     }
 }
 
@@ -69,8 +63,8 @@ pub struct Endpoint {
     pub listener: TcpListener,
     tls: Option<Arc<tls::Server>>,
     password: Option<Secret>,
-    /// Further routes, and the addresses of the listeners and the audit log to build them with.
-    pub extension: Option<(Extension, Vec<SocketAddr>, Audit)>,
+    /// Further routes, and the addresses of the listeners to build them with.
+    pub extension: Option<(Extension, Vec<SocketAddr>)>,
 }
 
 /// Binds the HTTP port. A failure is only a warning unless `vltava.http.listen` is set.
@@ -94,8 +88,8 @@ pub fn bind(config: &Config) -> Result<Option<Endpoint>, String> {
 /// Serves for as long as the process runs.
 pub async fn serve(at: Endpoint, sources: Arc<Sources>) {
     let Endpoint { listener, tls, password, extension } = at;
-    let more = extension.map_or_else(Router::new, |(build, addresses, audit)| build(&addresses, sources.view(audit)));
-    let budget = sources.budget.clone();
+    let more = extension.map_or_else(Router::new, |(build, addresses)| build(&addresses, sources.view.clone()));
+    let budget = sources.view.budget().clone();
     let node = [(NODE_ID_HEADER, sources.node.to_string())];
     let router = Router::new()
         .route("/health", get(|sources: State<Arc<Sources>>| async { (node, health_page(sources).await) }))
@@ -139,7 +133,7 @@ fn has_password(given: &str, password: &[u8]) -> bool {
 
 /// Readiness: lists the failed checks, then the warnings.
 pub(super) async fn health_page(State(sources): State<Arc<Sources>>) -> (StatusCode, String) {
-    let known = merge_partition_lists(sources.view(Audit::default()).health_issues().await).into_iter();
+    let known = merge_partition_lists(sources.view.health_issues().await).into_iter();
     let (failures, warnings): (Vec<HealthIssue>, Vec<HealthIssue>) = known.partition(|issue| issue.hinders);
     let (status, title) = match (failures.is_empty(), warnings.is_empty()) {
         (true, true) => (StatusCode::OK, "healthy\n"),
@@ -177,7 +171,7 @@ pub(super) fn lines(issues: impl IntoIterator<Item = HealthIssue>) -> String {
 
 /// Liveness: fails only if a shard is unresponsive, because a restart cannot fix external problems.
 async fn liveness_page(State(sources): State<Arc<Sources>>) -> impl IntoResponse {
-    match observe(&sources.shards, false).await {
+    match observe(&sources.view.shards, false).await {
         Ok(_) => (StatusCode::OK, String::from("alive\n")),
         Err(stuck) => (StatusCode::SERVICE_UNAVAILABLE, stuck.text + "\n"),
     }
@@ -192,7 +186,7 @@ async fn stop_page(State(sources): State<Arc<Sources>>, request: Request) -> imp
     };
     let (reply, response) = oneshot::channel();
     // If the shard is gone, so is `reply`.
-    drop(sources.shards[0].send(Mail::CheckStop { reply }));
+    drop(sources.view.shards[0].send(Mail::CheckStop { reply }));
     let reasons = match timeout(STOP_CHECK_MAX, response).await {
         Ok(Ok(observed)) => observed.ailments,
         Ok(Err(_)) | Err(_) => vec![HealthIssue::hinders("stuck", "a shard or the controller did not respond")],

@@ -70,7 +70,7 @@ pub(super) async fn serve(State(sources): State<Arc<Sources>>) -> Response {
 }
 
 async fn body(sources: &Sources) -> Result<Body, String> {
-    let (budget, (scrape, scrape_memory)) = (&sources.budget, snapshot(sources).await?);
+    let (budget, (scrape, scrape_memory)) = (sources.view.budget(), snapshot(sources).await?);
     // The samples of a metric with one for each partition are held at once.
     let buffer_bytes = CHUNKS_MAX * CHUNK_BYTES + budget.used(Pool::Partitions) / 16;
     let memory = lease(budget, buffer_bytes, scrape_memory.bytes()).await?;
@@ -130,28 +130,28 @@ pub(super) async fn snapshot(sources: &Sources) -> Snapshot {
 }
 
 async fn take_snapshot(sources: &Sources) -> Snapshot {
+    let (budget, watchdog) = (sources.view.budget(), &sources.view.watchdog);
     // It has a copy of every committed offset, and the figures of every partition.
-    let used = |pool| sources.budget.used(pool);
-    let memory = lease(&sources.budget, used(Pool::Groups) / 2 + used(Pool::Partitions) / 8, 0).await?;
+    let used = |pool| budget.used(pool);
+    let memory = lease(budget, used(Pool::Groups) / 2 + used(Pool::Partitions) / 8, 0).await?;
     // Metrics of only some shards would look like counter resets.
-    let failure = |stuck| lines(sources.watchdog.warnings().into_iter().chain([stuck]));
-    let mut shards = observe(&sources.shards, true).await.map_err(failure)?;
-    shards[0].ailments.extend(sources.watchdog.warnings());
+    let failure = |stuck| lines(watchdog.warnings().into_iter().chain([stuck]));
+    let mut shards = observe(&sources.view.shards, true).await.map_err(failure)?;
+    shards[0].ailments.extend(watchdog.warnings());
     let uptime = sources.started.elapsed();
     let stray_bytes = directory_bytes(shards.iter().flat_map(|shard| shard.strays.clone()).collect()).await;
     let unread = sources.history.lock().unwrap_or_else(PoisonError::into_inner).unread.clone();
-    let log_dirs = sources.watchdog.latencies().iter().map(|disk| disk.root().to_owned()).collect();
+    let log_dirs = watchdog.latencies.iter().map(|disk| disk.root().to_owned()).collect();
     unread.refresh(&shards, log_dirs).await;
     let mut history = sources.history.lock().unwrap_or_else(PoisonError::into_inner);
-    let disks = sources.watchdog.latencies().to_vec();
     let process = Process {
-        memory: sources.memory.clone(),
+        memory: watchdog.memory.clone(),
         now: clock::wall(),
-        disks,
+        disks: watchdog.latencies.clone(),
         usage: platform::usage(),
         tls: tls::certificates(),
-        bucket: sources.watchdog.bucket(),
-        links: sources.watchdog.mirror.metrics(),
+        bucket: watchdog.bucket.clone(),
+        links: watchdog.mirror.metrics(),
         uptime,
         stray_bytes,
         acceptors_blocked: sources.connections.blocked(),

@@ -22,43 +22,18 @@ const CHECKS_PER_DIAL: u64 = 6;
 const DIAL_MAX: Duration = Duration::from_secs(5);
 
 pub struct Watchdog {
-    latencies: Vec<Arc<DiskLatency>>,
+    pub(crate) latencies: Vec<Arc<DiskLatency>>,
     /// The advertised addresses.
-    advertised: Vec<(String, u16)>,
+    pub(crate) advertised: Vec<(String, u16)>,
     /// The unreachable ones, with the connection error.
-    unreachable: Mutex<BTreeMap<(String, u16), String>>,
-    bucket: Option<Arc<ObjectBucket>>,
-    memory: Option<Arc<NetworkMemory>>,
+    pub(crate) unreachable: Mutex<BTreeMap<(String, u16), String>>,
+    pub(crate) bucket: Option<Arc<ObjectBucket>>,
+    pub(crate) memory: Arc<NetworkMemory>,
     pub(crate) mirror: Arc<mirroring::Port>,
     pub(crate) startup_task: StartupTask,
 }
 
 impl Watchdog {
-    pub fn new(latencies: Vec<Arc<DiskLatency>>, advertised: Vec<(String, u16)>) -> Watchdog {
-        let (unreachable, mirror, startup_task) = Default::default();
-        Watchdog { latencies, advertised, unreachable, bucket: None, memory: None, mirror, startup_task }
-    }
-
-    pub(crate) fn with_startup_task(self, startup_task: StartupTask) -> Watchdog {
-        Watchdog { startup_task, ..self }
-    }
-
-    pub(crate) fn with_bucket(self, bucket: Option<Arc<ObjectBucket>>) -> Watchdog {
-        Watchdog { bucket, ..self }
-    }
-
-    pub(crate) fn with_memory(self, memory: Arc<NetworkMemory>) -> Watchdog {
-        Watchdog { memory: Some(memory), ..self }
-    }
-
-    pub(crate) fn bucket(&self) -> Option<Arc<ObjectBucket>> {
-        self.bucket.clone()
-    }
-
-    pub fn latencies(&self) -> &[Arc<DiskLatency>] {
-        &self.latencies
-    }
-
     /// The current warnings, and the startup task if it is pending.
     pub fn warnings(&self) -> Vec<HealthIssue> {
         let now = Instant::now();
@@ -73,8 +48,8 @@ impl Watchdog {
             )
         });
         let certificates = tls::expiry_warnings().into_iter().map(|text| HealthIssue::note("certificate", text));
-        let shortages = self.memory.iter().flat_map(|memory| memory.health_issues(now));
-        let excess = self.memory.iter().filter_map(|memory| allocator::health_issue(memory.budget()));
+        let shortages = self.memory.health_issues(now);
+        let excess = allocator::health_issue(self.memory.budget());
         let services = self.mirror.warnings(now).into_iter().chain(self.startup_task.issue());
         disks.chain(addresses).chain(certificates).chain(shortages).chain(excess).chain(services).collect()
     }

@@ -1,9 +1,6 @@
 //! The thread without a shard. It runs the HTTP endpoint, the watchdog, certificate reload and the ZooKeeper session.
 
 use crate::config::{Config, DynamicSecurity, ZooKeeper};
-use crate::network::connection_limits::ConnectionLimiter;
-use crate::network::memory::NetworkMemory;
-use crate::observability::watchdog::Watchdog;
 use crate::observability::{diagnostics, http};
 use crate::runtime::executor;
 use crate::runtime::mailbox::{Mail, Mailbox};
@@ -11,11 +8,9 @@ use crate::runtime::shard::ZooKeeperHandle;
 use crate::security::tls;
 use crate::storage::disk::Root;
 use crate::zookeeper::metadata_store;
-use broker::types::NodeId;
-use broker::types::memory::Budget;
 use std::pin::Pin;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use tokio::sync::{Notify, mpsc};
 
 /// How long shutdown waits for the ZooKeeper session to close.
@@ -24,15 +19,10 @@ const METADATA_DIR_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The tasks of the background thread.
 pub(super) struct BackgroundThread {
-    pub node: NodeId,
-    pub watchdog: Arc<Watchdog>,
+    pub sources: Arc<http::Sources>,
     pub metadata_dir: Option<Arc<Root>>,
     pub http: Option<http::Endpoint>,
     pub zookeeper_task: Option<ZooKeeperTask>,
-    pub shards: Vec<Mailbox>,
-    pub budget: Arc<Budget>,
-    pub memory: Arc<NetworkMemory>,
-    pub connections: Arc<ConnectionLimiter>,
     pub tls_listeners: tls::Listeners,
     pub doors: Arc<DynamicSecurity>,
     pub tasks: mpsc::UnboundedReceiver<Task>,
@@ -46,39 +36,26 @@ impl BackgroundThread {
     pub fn run(self) {
         match executor::new() {
             Ok(runtime) => runtime.block_on(async {
-                let first = self.shards[0].clone();
-                let watchdog = self.watchdog;
+                let sources = self.sources;
+                let first = sources.view.shards[0].clone();
                 tokio::task::spawn_local(spawn_all(self.tasks));
-                tokio::task::spawn_local(super::allocator::return_freed_memory(self.budget.bytes()));
-                let zookeeper = metadata_store::SharedMetrics::default();
+                tokio::task::spawn_local(super::allocator::return_freed_memory(sources.view.budget().bytes()));
                 let zookeeper_task = self
                     .zookeeper_task
-                    .map(|task| tokio::task::spawn_local(task.run(first.clone(), zookeeper.clone())));
+                    .map(|task| tokio::task::spawn_local(task.run(first.clone(), sources.zookeeper.clone())));
                 if let Some(directory) = self.metadata_dir {
                     tokio::task::spawn_local(stop_when_vanished(directory, first.clone()));
                 }
                 tls::register_listeners(self.tls_listeners.clone());
                 let clients = move || self.doors.current().outward.link_tls.values().cloned().collect();
                 tokio::task::spawn_local(tls::keep(self.tls_listeners, clients));
-                let sources = Arc::new(http::Sources {
-                    node: self.node,
-                    shards: self.shards,
-                    budget: self.budget,
-                    memory: self.memory,
-                    connections: self.connections,
-                    zookeeper,
-                    watchdog: watchdog.clone(),
-                    started: Instant::now(),
-                    history: Default::default(),
-                    snapshots: Default::default(),
-                });
                 tokio::task::spawn_local(diagnostics::serve(self.diagnoses, sources.clone()));
                 if let Some(open) = self.http {
-                    tokio::task::spawn_local(http::serve(open, sources));
+                    tokio::task::spawn_local(http::serve(open, sources.clone()));
                 }
                 tokio::select! {
                     () = first.closed() => {}
-                    () = watchdog.run() => {}
+                    () = sources.view.watchdog.run() => {}
                 }
                 // The task ends with the last shard, unless ZooKeeper does not respond.
                 if let Some(zookeeper_task) = zookeeper_task {

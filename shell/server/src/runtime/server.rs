@@ -3,12 +3,11 @@
 use crate::config::Config;
 use crate::network::connection_limits::ConnectionLimiter;
 use crate::network::listener::Placement;
-use crate::network::memory::NetworkMemory;
 use crate::observability::diagnostics;
 use crate::observability::extension::{Extension, NodeView};
 use crate::observability::http;
 use crate::runtime::background::{self, BackgroundThread, Task, ZooKeeperTask};
-use crate::runtime::mailbox::{Mail, Mailbox};
+use crate::runtime::mailbox::Mail;
 use crate::runtime::shard::{Resources, SharedShard};
 use crate::runtime::shard_thread::{Event, Frontend, ShardThread};
 use crate::runtime::{startup, ticker};
@@ -37,7 +36,6 @@ pub struct Server {
     addresses: Vec<SocketAddr>,
     peer: Option<SocketAddr>,
     http: Option<SocketAddr>,
-    shards: Vec<Mailbox>,
     /// Exits after the first shard.
     background: JoinHandle<()>,
     events: threads::Receiver<Event>,
@@ -87,7 +85,6 @@ impl Server {
             clock,
             shards,
             watchdog,
-            budget,
         } = prepared;
         let has_control_shard = startup::has_control_shard(&config);
         let reservation_max =
@@ -99,19 +96,13 @@ impl Server {
         let log = config.settings.get(setting!(broker::AUDIT_LOG)).map_or("", |log| log.as_str());
         let audit = Audit::open(log)?;
         if let Some(endpoint) = &mut http {
-            endpoint.extension = extension.map(|extension| (extension, addresses.clone(), audit.clone()));
+            endpoint.extension = extension.map(|extension| (extension, addresses.clone()));
         }
         let http_address = http.as_ref().and_then(|endpoint| endpoint.listener.local_addr().ok());
         let (mailboxes, mails): (Vec<_>, Vec<_>) = shards.iter().map(|_| mpsc::unbounded_channel()).unzip();
         let (zookeeper_task, mut zookeeper) = config.zookeeper.map(ZooKeeperTask::new).unzip();
-        let memory = NetworkMemory::new(budget.clone(), config.queued_bytes_max);
-        let watchdog = Arc::new(watchdog.with_memory(memory.clone()).with_startup_task(config.startup_task));
-        let view = NodeView {
-            shards: mailboxes.clone(),
-            watchdog: watchdog.clone(),
-            audit: audit.clone(),
-            budget: budget.clone(),
-        };
+        let audited = config.settings.get(setting!("vltava.audit.events")).to_vec();
+        let view = NodeView { shards: mailboxes.clone(), watchdog, audit: audit.clone(), audited };
         let (tasks, spawned_tasks) = mpsc::unbounded_channel();
         let (diagnose, tickets) = mpsc::unbounded_channel();
         let data_shards = usize::from(has_control_shard)..shards.len();
@@ -119,31 +110,26 @@ impl Server {
         let resources = Resources {
             shared: shards.into_iter().enumerate().map(|(index, it)| SharedShard::new(it, borrows(index))).collect(),
             diagnose,
-            mirror: watchdog.mirror.clone(),
+            mirror: view.watchdog.mirror.clone(),
             zookeeper: None,
             clock,
-            tuned_sockets: super::budget::tuned_sockets(memory.budget(), config.sockets.receive_buffer_bytes),
-            memory,
+            tuned_sockets: super::budget::tuned_sockets(view.budget(), config.sockets.receive_buffer_bytes),
+            memory: view.watchdog.memory.clone(),
             request_bytes_max: config.request_bytes_max,
             idle_max: config.idle_max,
             connections: ConnectionLimiter::new(config.limits),
             shards: mailboxes.clone(),
             doors: config.doors.clone(),
             audit,
-            job_pools: crate::runtime::shard::SharedPools::new(budget.clone()),
+            job_pools: crate::runtime::shard::SharedPools::new(view.budget().clone()),
         };
         let mut frontend = Some(Frontend { listeners, placement, signals: config.signals });
         let (sender, events) = threads::channel();
         let background = BackgroundThread {
-            node,
-            watchdog,
+            sources: http::Sources::new(node, view.clone(), resources.connections.clone()),
             metadata_dir,
             http,
             zookeeper_task,
-            shards: mailboxes.clone(),
-            budget,
-            memory: resources.memory.clone(),
-            connections: resources.connections.clone(),
             tls_listeners,
             doors: config.doors,
             tasks: spawned_tasks,
@@ -167,7 +153,6 @@ impl Server {
             addresses,
             peer,
             http: http_address,
-            shards: mailboxes,
             background,
             events,
             reservation_max,
@@ -246,7 +231,7 @@ impl Server {
         let prevents_readiness =
             |issue: &broker::HealthIssue| matches!(issue.kind, "no_controller" | "fenced" | "stopping");
         self.view.watchdog.startup_task.issue().is_none_or(|issue| !issue.hinders)
-            && self.shards[0].send(Mail::Observe { reply, with_metrics: false }).is_ok()
+            && self.view.shards[0].send(Mail::Observe { reply, with_metrics: false }).is_ok()
             && observed.blocking_recv().is_ok_and(|observed| !observed.ailments.iter().any(prevents_readiness))
     }
 
@@ -267,12 +252,12 @@ impl Server {
 
     /// Enough for a process that exits afterwards.
     fn stop_threads(self) -> Result<(), String> {
-        for mailbox in &self.shards {
+        for mailbox in &self.view.shards {
             // The shard may have exited already.
             let _ = mailbox.send(Mail::Stop);
         }
         let end = Instant::now() + self.reservation_max + STOP_MAX;
-        let mut waiting = self.shards.len();
+        let mut waiting = self.view.shards.len();
         while waiting > 0 {
             match self.events.recv_timeout(end.saturating_duration_since(Instant::now())) {
                 Ok(Event::Stopped) => waiting -= 1,

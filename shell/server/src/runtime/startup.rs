@@ -5,6 +5,7 @@ use crate::config::{Address, Config, Listener};
 use crate::network::discovery;
 use crate::network::former_cluster;
 use crate::network::listener;
+use crate::network::memory::NetworkMemory;
 use crate::observability::logging;
 use crate::observability::watchdog::Watchdog;
 use crate::offline::inspect::reimport;
@@ -18,7 +19,6 @@ use crate::storage::disk::{DirectoryLock, LOCK, LocalDisk, Root, Unclaimed};
 use crate::storage::write_back;
 use crate::zookeeper::metadata_store;
 use broker::remote::rehearsal;
-use broker::types::memory::Budget;
 use broker::types::{NodeId, SecurityProtocol, Text};
 use broker::{LogFields, Shard};
 use std::hash::{BuildHasher, RandomState};
@@ -43,8 +43,7 @@ pub(super) struct Prepared {
     pub locks: Vec<DirectoryLock>,
     pub clock: Clock,
     pub shards: Vec<Shard<LocalDisk>>,
-    pub watchdog: Watchdog,
-    pub budget: Arc<Budget>,
+    pub watchdog: Arc<Watchdog>,
 }
 
 pub(super) fn prepare(config: &mut Config) -> Result<Prepared, String> {
@@ -139,9 +138,15 @@ pub(super) fn prepare(config: &mut Config) -> Result<Prepared, String> {
     for (level, text) in booted.notes {
         logging::log(level, &text, &LogFields::default());
     }
-    let advertised = booted.advertised.iter().map(|(host, port)| (host.to_string(), *port)).collect();
-    let watchdog =
-        Watchdog::new(present.iter().map(|disk| disk.latency().clone()).collect(), advertised).with_bucket(bucket);
+    let watchdog = Arc::new(Watchdog {
+        latencies: present.iter().map(|disk| disk.latency().clone()).collect(),
+        advertised: booted.advertised.iter().map(|(host, port)| (host.to_string(), *port)).collect(),
+        unreachable: Default::default(),
+        bucket,
+        memory: NetworkMemory::new(budget, config.queued_bytes_max),
+        mirror: Arc::default(),
+        startup_task: config.startup_task.clone(),
+    });
     let locks = present.iter().map(LocalDisk::lock).collect();
     let with_metadata = present.iter().find(|disk| broker::has_metadata(std::slice::from_ref(*disk)));
     let metadata_dir = with_metadata.or(present.first()).map(LocalDisk::identity);
@@ -156,7 +161,6 @@ pub(super) fn prepare(config: &mut Config) -> Result<Prepared, String> {
         clock,
         shards: booted.shards,
         watchdog,
-        budget,
     })
 }
 
