@@ -1,5 +1,7 @@
 //! Parses the addresses in settings: `host:port`, `[v6]:port`, `NAME://host:port` and `id@host:port`.
 
+use std::net::IpAddr;
+
 /// A host, possibly empty, and a port.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Address {
@@ -17,6 +19,16 @@ impl Address {
         }
         let port = port.parse().map_err(|_| invalid())?;
         Ok(Address { host: bare.unwrap_or(host).to_owned(), port })
+    }
+
+    /// Whether it stands for all interfaces.
+    pub(super) fn is_wildcard(&self) -> bool {
+        self.host.is_empty() || self.host.parse().is_ok_and(|ip: IpAddr| ip.is_unspecified())
+    }
+
+    /// The default port of a service beside this listener. If the kernel chooses the listener's port, it chooses both.
+    pub(super) fn port_plus(&self, step: u16) -> Option<u16> {
+        if self.port == 0 { Some(0) } else { self.port.checked_add(step) }
     }
 }
 

@@ -3,8 +3,7 @@
 //! The console never gets this node's credentials or key store: it acts as the signed-in user, or anonymously.
 
 use super::Listener;
-use super::address::parse_listener;
-use super::listeners::normal;
+use super::listeners::{advertised, normal};
 use super::security::{self, ListenerOverrides, ListenerSettings};
 use broker::acl::Cidr;
 use broker::config::Settings;
@@ -162,8 +161,7 @@ fn usable(
     let mut options = Vec::new();
     if listener.protocol.is_tls() {
         options.push(("security.protocol".to_owned(), Secret(SecurityProtocol::Ssl.name().to_owned())));
-        let given = TRUST_SETTINGS.into_iter().filter(|name| values.of(None, name).is_some() || settings.is_set(name));
-        options.extend(given.filter_map(|name| Some((name.to_owned(), Secret(values.text(name)?)))));
+        options.extend(values.client_options(&TRUST_SETTINGS));
     }
     let advertised = advertised(settings).find(|(name, _)| *name == listener.name).map(|(_, address)| address);
     let token_validator = listener.door.gate.as_ref().and_then(|gate| gate.judge.clone());
@@ -175,9 +173,4 @@ fn client_auth(values: &ListenerSettings<'_>, listener: &Listener) -> String {
     let value =
         if listener.protocol.is_sasl() { values.of(None, "ssl.client.auth") } else { values.text("ssl.client.auth") };
     value.filter(|_| listener.protocol.is_tls()).map_or("none".to_owned(), |value| value.to_ascii_lowercase())
-}
-
-pub(super) fn advertised(settings: &Settings) -> impl Iterator<Item = (String, super::Address)> {
-    let entries = settings.get(setting!("advertised.listeners")).iter().filter_map(|entry| parse_listener(entry).ok());
-    entries.map(|(name, address)| (normal(&name), address))
 }

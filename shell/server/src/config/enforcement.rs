@@ -20,8 +20,7 @@
 //! principal. Those requests cannot be reserved for nodes, because operators use them to rotate the nodes' secrets.
 
 use super::Listener;
-use super::address::parse_listener;
-use super::listeners::normal;
+use super::listeners::{entries, is_controller, normal};
 use super::security::{ListenerSettings, between_brokers, mapped};
 use broker::acl::OPTIONAL;
 use broker::config::{Settings, split_listener};
@@ -101,10 +100,8 @@ pub fn has_authorizer(settings: &Settings) -> bool {
 }
 
 pub fn has_secured_listener(settings: &Settings) -> bool {
-    let names = settings.get(setting!("listeners")).iter().filter_map(|entry| parse_listener(entry).ok());
-    names
-        .filter_map(|(name, _)| mapped(settings, &normal(&name)))
-        .any(|protocol| protocol != SecurityProtocol::Plaintext)
+    let listeners = entries(settings.get(setting!("listeners")));
+    listeners.iter().filter_map(|(name, _)| mapped(settings, name)).any(|it| it != SecurityProtocol::Plaintext)
 }
 
 /// Refuses a setting for a listener that does not exist, and returns a warning for one that has no effect. Brokers and controllers
@@ -113,13 +110,12 @@ pub fn check_prefix(settings: &Settings, listeners: &[&Listener], setting: &str)
     let Some((name, rest)) = split_listener(setting) else { return Ok(None) };
     let name = normal(name);
     let own: Vec<&str> = listeners.iter().map(|listener| listener.name.as_str()).collect();
-    let is_controller = settings.get(setting!("controller.listener.names")).iter().any(|known| normal(known) == name);
     let is_https = name == "HTTP"
         && settings.get(setting!("vltava.http.listen")).is_some_and(|address| address.starts_with(super::HTTPS));
     if rest.starts_with("max.connections.per.ip") || is_https && rest.starts_with("max.connection") {
         return Ok(Some(format!("{setting} has no effect: set {rest} for the whole broker")));
     }
-    if own.contains(&name.as_str()) || is_controller || is_https {
+    if own.contains(&name.as_str()) || is_controller(settings, &name) || is_https {
         return Ok(None);
     }
     let problem = format!("{setting} is for listener {name}, but this node has only {}", own.join(", "));
@@ -158,8 +154,6 @@ pub fn assign_policies(
         None => true,
     });
     let shared = shared.map(|listener| listener.name.clone());
-    let is_controller =
-        |name: &str| settings.get(setting!("controller.listener.names")).iter().any(|known| normal(known) == name);
     let voters = super::quorum::voters(settings).unwrap_or_default();
     let voter_port = voters.iter().find(|(id, _)| *id == settings.node_id().0).map(|(_, address)| address.port);
     let all = listeners.iter_mut().map(|listener| (listener, false)).chain(peer.map(|peer| (peer, true)));
@@ -167,7 +161,7 @@ pub fn assign_policies(
         let name = listener.name.as_str();
         let is_shared = shared.as_deref() == Some(name)
             || voter_port == Some(listener.address.port) && !listener.protocol.is_sasl();
-        let is_open = is_peer || is_controller(name) || is_shared || settings.get(setting!(OPTIONAL));
+        let is_open = is_peer || is_controller(settings, name) || is_shared || settings.get(setting!(OPTIONAL));
         let overrides = is_secured(listener).then(|| settings.dynamic_security(Some(name)));
         let policy = ListenerPolicy { name: name.into(), overrides, nodes: (!is_open).then(|| nodes.clone()) };
         listener.door.policy = Some(Arc::new(policy));

@@ -46,7 +46,7 @@ use broker::{HealthIssue, PeerListener, Security};
 use directories::data_dirs;
 use security::OutboundSecurity;
 use std::collections::BTreeMap;
-use std::net::{IpAddr, SocketAddr};
+use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
@@ -140,9 +140,7 @@ impl Listener {
     }
 
     pub fn bound(&self, address: SocketAddr) -> broker::Listener {
-        let host = &self.address.host;
-        let is_wildcard = host.is_empty() || host.parse().is_ok_and(|ip: IpAddr| ip.is_unspecified());
-        let host = if is_wildcard { primary_address().to_string() } else { host.clone() };
+        let host = if self.address.is_wildcard() { primary_address().to_string() } else { self.address.host.clone() };
         let (name, port) = (self.name.as_str().into(), address.port());
         broker::Listener { name, host: host.into(), port, socket: Some(address), protocol: self.protocol }
     }
@@ -305,10 +303,7 @@ impl Config {
 
     /// The addresses in `advertised.listeners`.
     pub(crate) fn advertised(&self) -> impl Iterator<Item = Address> {
-        self.settings
-            .get(setting!("advertised.listeners"))
-            .iter()
-            .filter_map(|it| Some(address::parse_listener(it).ok()?.1))
+        listeners::advertised(&self.settings).map(|(_, address)| address)
     }
 
     /// The listeners as other nodes reach them: with their bound ports, and with this host's primary address in place
@@ -356,10 +351,7 @@ fn listeners(settings: &Settings) -> Result<(Vec<Listener>, Vec<Listener>), Stri
     for entry in settings.get(setting!("listeners")) {
         let (name, address) = address::parse_listener(entry).map_err(|error| format!("listeners: {error}"))?;
         let name = listeners::normal(&name);
-        let is_controller = settings
-            .get(setting!("controller.listener.names"))
-            .iter()
-            .any(|controller| listeners::normal(controller) == name);
+        let is_controller = listeners::is_controller(settings, &name);
         let protocol = security::protocol(settings, &name, is_controller)?;
         let listener = Listener { name, address, protocol, door: ListenerAccess::default() };
         if is_controller { controllers.push(listener) } else { clients.push(listener) }
@@ -397,11 +389,7 @@ fn http(
         }
         None => {
             let Some(first) = listeners.first() else { return Ok(None) };
-            let port = match first.address.port {
-                0 => Some(0),
-                port => port.checked_add(HTTP_PORT_STEP),
-            };
-            let host = first.address.host.clone();
+            let (host, port) = (first.address.host.clone(), first.address.port_plus(HTTP_PORT_STEP));
             Ok(port.map(|port| Http { address: Address { host, port }, is_set: false, tls: None, password }))
         }
     }

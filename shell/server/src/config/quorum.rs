@@ -4,7 +4,6 @@ use super::address::{self, Address};
 use super::{Listener, ListenerAccess, Options};
 use broker::config::Settings;
 use broker::types::{NodeId, SecurityProtocol};
-use std::net::IpAddr;
 
 const VOTERS: &str = "--voters (controller.quorum.voters)";
 const JOIN: &str = "--join (controller.quorum.bootstrap.servers)";
@@ -105,8 +104,7 @@ fn reachable(address: &Address, entry: &str) -> Result<(), String> {
     if address.port == 0 {
         return Err(format!("`{entry}` has port 0; use the port that the node listens on"));
     }
-    let is_wildcard = address.host.parse().is_ok_and(|ip: IpAddr| ip.is_unspecified());
-    if address.host.is_empty() || is_wildcard {
+    if address.is_wildcard() {
         return Err(format!("`{entry}` has no routable host; use one that other nodes can reach"));
     }
     Ok(())

@@ -1,7 +1,7 @@
 //! The settings of the schema registry, and the choice of the listener whose security it uses.
 
-use super::console::{advertised, candidates};
-use super::listeners::normal;
+use super::console::candidates;
+use super::listeners::{advertised, normal};
 use super::security::{self, ListenerOverrides};
 use super::{Address, Listener};
 use broker::config::Settings;
@@ -89,10 +89,7 @@ fn api(settings: &Settings, address: Address, listener: usize) -> RegistryApi {
 }
 
 fn default_address(first: &Listener) -> Result<Address, String> {
-    let port = match first.address.port {
-        0 => Some(0),
-        port => port.checked_add(PORT_STEP),
-    };
+    let port = first.address.port_plus(PORT_STEP);
     let port = port.ok_or_else(|| format!("{} plus {PORT_STEP} is not a port; set {LISTEN}", first.address.port))?;
     Ok(Address { host: "127.0.0.1".to_owned(), port })
 }

@@ -133,7 +133,9 @@ pub fn gather_only(
         None => true,
     });
     given.extend(overrides);
-    problems.extend(given.iter().filter_map(validation_error));
+    for RawSetting { name, value, place } in &given {
+        problems.extend(validate(name, value).err().map(|problem| format!("{place}: {problem}")));
+    }
     if problems.is_empty() {
         Ok(Gathered { settings: given, file, of_listeners, providers, foreign, zookeeper })
     } else {
@@ -171,16 +173,13 @@ fn ignore_reason(given: &RawSetting) -> Option<&'static str> {
     foreign(name).or_else(unknown)
 }
 
-/// Why a setting is invalid, prefixed with its source.
-fn validation_error(given: &RawSetting) -> Option<String> {
-    let RawSetting { name, value, place } = given;
-    if let Some(definition) = find(ResourceKind::Broker, name) {
-        return definition.accept(value).err().map(|problem| format!("{place}: {problem}"));
-    }
-    Some(match nearest(ResourceKind::Broker, name) {
-        Some(meant) => format!("{place}: unknown setting {name}; did you mean {meant}?"),
-        None => format!("{place}: unknown setting {name}"),
-    })
+/// Fails unless `name` is a broker setting that accepts this value.
+pub fn validate(name: &str, value: &str) -> Result<(), String> {
+    let unknown = || match nearest(ResourceKind::Broker, name) {
+        Some(meant) => format!("unknown setting {name}; did you mean {meant}?"),
+        None => format!("unknown setting {name}"),
+    };
+    find(ResourceKind::Broker, name).ok_or_else(unknown)?.accept(value).map(drop)
 }
 
 pub fn from_file(path: &Path) -> Result<Vec<RawSetting>, String> {

@@ -168,13 +168,12 @@ impl Translation {
         }
     }
 
-    /// Reads a mounted `server.properties`, and returns whether there is one.
-    fn mount(&mut self, path: &str) -> Result<bool, String> {
-        let exists = Path::new(path).try_exists().map_err(|error| format!("cannot read {path}: {error}"))?;
-        if exists {
+    /// Reads a mounted `server.properties`, if there is one.
+    fn mount(&mut self, path: &str) -> Result<(), String> {
+        if Path::new(path).try_exists().map_err(|error| format!("cannot read {path}: {error}"))? {
             self.settings.extend(from_file(Path::new(path))?);
         }
-        Ok(exists)
+        Ok(())
     }
 
     /// Adds a setting for each variable that `name_of` maps to one.

@@ -3,9 +3,9 @@
 
 use super::{ENABLED, JaasSource};
 use crate::config::listeners::normal;
-use crate::config::sources::RawSetting;
+use crate::config::sources::{RawSetting, validate};
 use broker::NodeCredentials;
-use broker::config::{Kind, LISTENER_PREFIX as PREFIX, Overrides, ResourceKind, Settings, find, nearest};
+use broker::config::{Kind, LISTENER_PREFIX as PREFIX, Overrides, ResourceKind, Settings, find};
 use broker::sasl::SaslMechanism;
 use broker::types::{SecurityProtocol, Text};
 use std::collections::BTreeMap;
@@ -113,13 +113,7 @@ fn own(rest: &str, value: &str) -> Result<ListenerValue, String> {
         Some((Some(mechanism), name))
     });
     let (mechanism, name) = of_mechanism.unwrap_or((None, name));
-    let Some(definition) = find(ResourceKind::Broker, name) else {
-        return Err(match nearest(ResourceKind::Broker, name) {
-            Some(meant) => format!("unknown setting {name}; did you mean {meant}?"),
-            None => format!("unknown setting {name}"),
-        });
-    };
-    definition.accept(value)?;
+    validate(name, value)?;
     let is_shared =
         [ENABLED, "sasl.mechanism.", "sasl.server.max.receive.size"].iter().any(|start| name.starts_with(start));
     if mechanism.is_some() && (is_shared || !name.starts_with("sasl.") && name != "connections.max.reauth.ms") {
@@ -167,6 +161,12 @@ impl<'a> ListenerSettings<'a> {
         found.map(|own| own.value.clone())
     }
 
+    /// Those of these settings that are configured, as the client options of the same names.
+    pub fn client_options(&self, names: &[&str]) -> Vec<(String, Secret)> {
+        let given = names.iter().copied().filter(|name| self.of(None, name).is_some() || self.settings.is_set(name));
+        given.filter_map(|name| Some((name.to_owned(), Secret(self.text(name)?)))).collect()
+    }
+
     /// The options of a client that authenticates as this node.
     pub(super) fn as_client(
         &self,
@@ -175,9 +175,7 @@ impl<'a> ListenerSettings<'a> {
     ) -> Result<Vec<(String, Secret)>, String> {
         let mut options = vec![("security.protocol".to_owned(), Secret(protocol.name().to_owned()))];
         if protocol.is_tls() {
-            let given = |name: &&str| self.of(None, name).is_some() || self.settings.is_set(name);
-            let given = CLIENT_TLS_SETTINGS.iter().filter(|name| given(name));
-            options.extend(given.filter_map(|name| Some(((*name).to_owned(), Secret(self.text(name)?)))));
+            options.extend(self.client_options(CLIENT_TLS_SETTINGS));
         }
         if credentials.is_some_and(|credentials| credentials.mechanism == SaslMechanism::Gssapi) {
             options.extend(self.kerberos_client()?);
