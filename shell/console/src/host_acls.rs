@@ -54,7 +54,7 @@ pub fn local_acls(console: &Console) -> Option<&dyn LocalAcls> {
 
 /// Decides by the metadata of the broker that serves the console, whatever the user may see.
 async fn check_on_node(node: &dyn LocalAcls, session: &Session, address: Option<IpAddr>) -> Result<(), ApiError> {
-    match node.restricts(session.principal.as_deref(), address).await {
+    match node.restricts(session.identity.principal.as_deref(), address).await {
         Some(false) => Ok(()),
         Some(true) => Err(refusal("a host-specific ACL applies to you")),
         None => Err(ApiError::unavailable(

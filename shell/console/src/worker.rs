@@ -130,7 +130,7 @@ impl Console {
         let slot = has_records.then(|| self.take_slot(session.owner()).map(Rc::new)).transpose()?;
         let body_bytes_max = if *has_records { RECORD_BODY_BYTES_MAX } else { BODY_BYTES_MAX };
         let params = Rc::new(params(&head, body, body_bytes_max).await?.only(parameters)?);
-        *entry = Entry::call(peer, route, session.principal.clone(), &params);
+        *entry = Entry::call(peer, route, session.identity.principal.clone(), &params);
         // After the body has arrived, so that a slow sender cannot outwait the check.
         host_acls::check(&self, location, &session).await?;
         let connection = session.connection().await?;

@@ -28,7 +28,8 @@ struct InProcess {
 
 impl Route {
     pub fn of(call: &Call) -> Route {
-        let (registry, authorization) = (call.console.options.registry.clone(), call.session.authorization.clone());
+        let (registry, authorization) =
+            (call.console.options.registry.clone(), call.session.identity.authorization.clone());
         Route { registry, authorization, peer: call.peer }
     }
 

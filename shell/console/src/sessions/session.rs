@@ -16,25 +16,21 @@ const CONNECTION_LIFETIME: Duration = Duration::from_secs(60);
 /// For each Kafka request with its retries, unless the configuration has a shorter one.
 const REQUEST_TIMEOUT_MS: u64 = 7000;
 
-/// The fields of the same names in `Session`.
 #[derive(Default)]
 pub struct Identity {
-    pub user: Option<String>,
-    pub principal: Option<String>,
-    pub owner: Option<String>,
-    pub authorization: Option<HeaderValue>,
-}
-
-pub struct Session {
-    config: AdminConfig,
     /// The name given at sign-in. A token has none.
     pub user: Option<String>,
     /// What ACLs are matched against, such as `User:alice`, if it is known.
     pub principal: Option<String>,
     /// Who the session's jobs and slots belong to: a name that the cluster has verified, or a token's fingerprint.
-    owner: Option<String>,
+    pub owner: Option<String>,
     /// The user's password or token, for the broker's own schema registry.
     pub authorization: Option<HeaderValue>,
+}
+
+pub struct Session {
+    config: AdminConfig,
+    pub identity: Identity,
     pub expires_at: Option<Instant>,
     is_ended: watch::Sender<bool>,
     connection: Mutex<Option<Rc<Connection>>>,
@@ -64,13 +60,9 @@ impl Session {
         }
         options.allow_auto_create_topics = false;
         options.fetch_offsets_with_names();
-        let Identity { user, principal, owner, authorization } = identity;
         Rc::new(Session {
             config,
-            user,
-            principal,
-            owner,
-            authorization,
+            identity,
             expires_at: lifetime.map(|lifetime| Instant::now() + lifetime),
             is_ended: watch::Sender::default(),
             connection: Mutex::default(),
@@ -79,7 +71,7 @@ impl Session {
     }
 
     pub fn owner(&self) -> Option<String> {
-        self.owner.clone()
+        self.identity.owner.clone()
     }
 
     pub fn end(&self) {

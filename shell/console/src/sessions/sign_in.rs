@@ -35,7 +35,7 @@ fn state(console: &Console, session: Option<&Session>) -> Value {
     };
     json!({
         "access": access, "mechanisms": mechanisms, "read_only": console.options.is_read_only,
-        "signed_in": session.is_some(), "user": session.and_then(|session| session.user.as_ref()),
+        "signed_in": session.is_some(), "user": session.and_then(|session| session.identity.user.as_ref()),
     })
 }
 
