@@ -51,11 +51,9 @@ impl ShardThread {
 
     /// Returns false if the shard failed.
     async fn serve(self) -> bool {
-        let shards = self.resources.shards.clone();
-        let (connections, doors) = (self.resources.connections.clone(), self.resources.doors.clone());
         let driver = ShardDriver::new(self.me, self.resources);
         if let Some(frontend) = self.frontend {
-            let acceptor = Acceptor::new(driver.clone(), shards, frontend.placement, connections, doors);
+            let acceptor = Acceptor::new(driver.clone(), frontend.placement);
             for (at, listener) in frontend.listeners.into_iter().enumerate() {
                 tokio::task::spawn_local(acceptor.clone().run(listener, at));
             }

@@ -1,11 +1,11 @@
 //! Binds listening sockets, accepts connections and assigns them to shards round-robin.
 
-use crate::config::{DynamicSecurity, ListenerAccess};
-use crate::network::connection_limits::{ConnectionLimiter, Endpoint, Permit, RateWindow};
+use crate::config::ListenerAccess;
+use crate::network::connection_limits::{Endpoint, Permit, RateWindow};
 use crate::observability::log_limiter::LogLimiter;
 use crate::platform;
 use crate::platform::descriptors;
-use crate::runtime::mailbox::{Mail, Mailbox};
+use crate::runtime::mailbox::Mail;
 use crate::runtime::shard::ShardDriver;
 use broker::ConnId;
 use rustix::net::sockopt;
@@ -14,7 +14,6 @@ use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener, ToSocketAddrs, UdpSocket};
 use std::os::fd::AsFd;
 use std::rc::Rc;
-use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::net::{TcpSocket, TcpStream};
 
@@ -118,32 +117,15 @@ impl Placement {
 
 /// Accepts connections on the first shard's thread and assigns them to shards.
 pub struct Acceptor {
-    pub driver: Rc<ShardDriver>,
-    pub shards: Vec<Mailbox>,
+    driver: Rc<ShardDriver>,
     placement: Placement,
-    pub connections: Arc<ConnectionLimiter>,
-    doors: Arc<DynamicSecurity>,
     next_id: Cell<u64>,
     log_limiter: RefCell<LogLimiter>,
 }
 
 impl Acceptor {
-    pub fn new(
-        driver: Rc<ShardDriver>,
-        shards: Vec<Mailbox>,
-        placement: Placement,
-        connections: Arc<ConnectionLimiter>,
-        doors: Arc<DynamicSecurity>,
-    ) -> Rc<Acceptor> {
-        Rc::new(Acceptor {
-            driver,
-            shards,
-            placement,
-            connections,
-            doors,
-            next_id: Cell::new(0),
-            log_limiter: RefCell::default(),
-        })
+    pub fn new(driver: Rc<ShardDriver>, placement: Placement) -> Rc<Acceptor> {
+        Rc::new(Acceptor { driver, placement, next_id: Cell::new(0), log_limiter: RefCell::default() })
     }
 
     /// Accepts connections for as long as the process runs.
@@ -153,8 +135,9 @@ impl Acceptor {
             Err(error) => return tracing::error!("cannot accept connections: {error}"),
         };
         let bound = listener.local_addr().ok().filter(|address| !address.ip().is_unspecified());
-        let (endpoint, mut window) = (self.doors.endpoint(number), RateWindow::default());
-        self.connections.note_blocked(&endpoint, Duration::ZERO);
+        let connections = &self.driver.resources.connections;
+        let (endpoint, mut window) = (self.driver.resources.doors.endpoint(number), RateWindow::default());
+        connections.note_blocked(&endpoint, Duration::ZERO);
         loop {
             while !descriptors::has_room() {
                 self.log_accept_error("too many open files");
@@ -165,10 +148,10 @@ impl Acceptor {
                     // After the accept, because limits may change and other listeners may fill up while this one waits
                     // for a client.
                     let start = Instant::now();
-                    let was_throttled = self.connections.throttle(&endpoint, &mut window).await;
-                    let was_full = self.connections.room(&endpoint).await;
+                    let was_throttled = connections.throttle(&endpoint, &mut window).await;
+                    let was_full = connections.room(&endpoint).await;
                     if was_throttled || was_full {
-                        self.connections.note_blocked(&endpoint, start.elapsed());
+                        connections.note_blocked(&endpoint, start.elapsed());
                     }
                     if was_full {
                         let text =
@@ -199,7 +182,7 @@ impl Acceptor {
         bound: Option<SocketAddr>,
         (number, endpoint): (usize, &Endpoint),
     ) {
-        let permit = match self.connections.admit(peer.ip(), endpoint) {
+        let permit = match self.driver.resources.connections.admit(peer.ip(), endpoint) {
             Ok(permit) => permit,
             Err(max) => {
                 let cause = format!("its IP address has reached max.connections.per.ip ({max})");
@@ -210,18 +193,19 @@ impl Acceptor {
         let Some(local) = bound.or_else(|| stream.local_addr().ok().map(canonical)) else { return };
         let id = ConnId(self.next_id.get() + 1);
         self.next_id.set(id.0);
-        let door = self.doors.at(number);
+        let door = self.driver.resources.doors.at(number);
         self.assign(AcceptedConnection { id, peer, local, permit, door }, stream, number);
     }
 
     fn assign(&self, arrival: AcceptedConnection, stream: TcpStream, listener: usize) {
-        let shard = self.placement.shard(arrival.id, listener, self.shards.len());
+        let shards = &self.driver.resources.shards;
+        let shard = self.placement.shard(arrival.id, listener, shards.len());
         if shard == 0 {
             return self.driver.open(arrival, stream);
         }
         if let Ok(socket) = stream.into_std() {
             // The shard may have stopped.
-            let _ = self.shards[shard].send(Mail::Accepted { arrival: Box::new(arrival), socket });
+            let _ = shards[shard].send(Mail::Accepted { arrival: Box::new(arrival), socket });
         }
     }
 }

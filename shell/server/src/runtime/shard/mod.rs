@@ -119,7 +119,7 @@ pub struct ShardDriver {
     /// The shard has failed and receives no more inputs.
     has_failed: Cell<bool>,
     zookeeper: RefCell<Option<ZooKeeperHandle>>,
-    resources: Resources,
+    pub resources: Resources,
     pub memory: Arc<NetworkMemory>,
     pub request_bytes_max: usize,
     pub scratch: RefCell<Vec<u8>>,
