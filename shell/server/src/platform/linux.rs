@@ -89,14 +89,10 @@ pub fn dirty_bytes_max() -> Option<u64> {
 
 /// Limits the bytes that the kernel accepts for a socket before it has sent them. Those in flight do not count, so this does not
 /// slow down a distant reader. `None` restores the system's default.
-#[expect(unsafe_code, reason = "rustix has no TCP_NOTSENT_LOWAT")]
 pub fn limit_unsent_bytes<S: AsFd>(socket: S, bytes: Option<usize>) {
     let value = bytes.map_or(0, |bytes| libc::c_int::try_from(bytes).unwrap_or(libc::c_int::MAX));
-    let size = libc::socklen_t::try_from(size_of_val(&value)).expect("four bytes");
-    let (socket, value) = (socket.as_fd().as_raw_fd(), (&raw const value).cast());
-    // SAFETY: the pointer and the size describe a local variable, and the socket is borrowed for the call. If the call fails, the
-    // kernel keeps the previous limit.
-    unsafe { libc::setsockopt(socket, libc::IPPROTO_TCP, libc::TCP_NOTSENT_LOWAT, value, size) };
+    // If the call fails, the kernel keeps the previous limit.
+    let _ = super::ktls::set(&socket, libc::IPPROTO_TCP, libc::TCP_NOTSENT_LOWAT, &value);
 }
 
 /// The kernel's memory for a socket's receive and send queues, which a cgroup v2 counts against its limit.

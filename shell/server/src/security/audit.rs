@@ -22,6 +22,7 @@
 //! the broker configs that it rejects.
 
 use crate::observability::logging::escape_controls;
+use crate::runtime::clock;
 use crate::storage::disk::modes;
 use broker::{AuditAction, AuditDetails, AuditEvent, AuditField};
 use serde_json::{Value, json};
@@ -31,7 +32,6 @@ use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
 use std::thread;
-use std::time::SystemTime;
 
 /// The capacity of the queue, in slots.
 const WAITING_MAX: usize = 10_000;
@@ -76,7 +76,7 @@ impl Audit {
 
     /// For an event that is not a Kafka request.
     pub fn note_object(&self, mut event: Value) {
-        event["time_ms"] = now_ms().into();
+        event["time_ms"] = clock::wall().0.into();
         self.write(|| escape_controls(&event.to_string(), &[]));
     }
 
@@ -118,14 +118,9 @@ fn write_all(path: &Path, mut file: File, events: &Receiver<Vec<u8>>) {
     }
 }
 
-fn now_ms() -> u64 {
-    let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
-    u64::try_from(now.as_millis()).unwrap_or(u64::MAX)
-}
-
 fn line(event: &AuditEvent) -> String {
     let mut line = json!({
-        "time_ms": now_ms(),
+        "time_ms": clock::wall().0,
         "principal": event.principal.as_str(),
         "host": event.host.as_str(),
         "client": event.client.as_deref(),
