@@ -7,7 +7,8 @@
 //! keeps its level until it is finalized. Releases 0.1 and 0.2 stored no level, so theirs is inferred from the metadata.
 //!
 //! To gate a new feature, raise `LATEST` once per release, declare a `Capability` and call `image.require(CAPABILITY)?` before
-//! the first write. Metadata needs only an arm in `required_by`, which every decision of the controller passes through.
+//! the first write. Metadata needs only an arm in `required_by`, which every decision of the controller passes through, and
+//! a dynamic config only `since` in its definition.
 //!
 //! # Beside Kafka nodes
 //!
@@ -30,14 +31,11 @@
 //! replicas from 4.0-IV1, cordoned directories from 4.3-IV0, and UnregisterController from 4.4-IV2.
 
 use crate::api_error::refuse;
-use crate::config::{LISTENER_PREFIX, METADATA_HOME, Resource, ResourceKind, Settings};
+use crate::config::{self, LISTENER_PREFIX, Resource, ResourceKind, Settings};
 use crate::controller::{Command, SUPPORTED_FEATURES};
 use crate::names::{SHARE_GROUP_STATE, TRANSACTION_STATE};
 use crate::snapshot::METADATA_VERSION;
-use crate::{
-    Broker, GroupProtocol, Image, MetadataVersion, Record, Refused, cluster_state, condition, remote_storage,
-    schema_validation,
-};
+use crate::{Broker, GroupProtocol, Image, MetadataVersion, Record, Refused, cluster_state, condition, remote_storage};
 use types::{ErrorCode, Text};
 
 /// The feature under which levels are registered, described and finalized.
@@ -113,65 +111,6 @@ pub const CONTROLLER_UNREGISTRATION: Capability = Capability { name: "controller
 const KAFKA_4_4_METADATA: Capability = Capability { name: "a metadata.version above 30", level: 3 };
 const KAFKA_RECORDS: Capability = Capability { name: "this metadata record", level: SECOND_RELEASE };
 
-/// Dynamic configs added after the first release. An older controller rejects every change to a resource that has one.
-const CONFIGS: &[Capability] = &[
-    Capability { name: METADATA_HOME, level: SECOND_RELEASE },
-    Capability { name: "vltava.log.free.bytes.min", level: SECOND_RELEASE },
-    Capability { name: "errors.deadletterqueue.auto.create.topics.enable", level: 3 },
-    Capability { name: "errors.deadletterqueue.copy.record.enable", level: 3 },
-    Capability { name: "errors.deadletterqueue.group.enable", level: 3 },
-    Capability { name: "errors.deadletterqueue.topic.name", level: 3 },
-    Capability { name: "errors.deadletterqueue.topic.name.prefix", level: 3 },
-    Capability { name: "vltava.share.retry.backoff.max.ms", level: 3 },
-    Capability { name: "vltava.share.retry.backoff.ms", level: 3 },
-    // Kafka 4.4's. Older releases at this level accept them, some without effect.
-    Capability { name: "consumer.assignor.offload.enable", level: 3 },
-    Capability { name: "group.consumer.assignor.offload.enable", level: 3 },
-    Capability { name: "group.share.assignor.offload.enable", level: 3 },
-    Capability { name: "group.streams.assignor.offload.enable", level: 3 },
-    Capability { name: "log.remote.copy.lag.bytes", level: 3 },
-    Capability { name: "log.remote.copy.lag.ms", level: 3 },
-    Capability { name: "max.decompressed.message.bytes", level: 3 },
-    Capability { name: "remote.copy.lag.bytes", level: 3 },
-    Capability { name: "remote.copy.lag.ms", level: 3 },
-    Capability { name: "share.assignor.offload.enable", level: 3 },
-    Capability { name: "streams.acceptable.recovery.lag", level: 3 },
-    Capability { name: "streams.assignor.name", level: 3 },
-    Capability { name: "streams.assignor.offload.enable", level: 3 },
-    Capability { name: "streams.num.warmup.replicas", level: 3 },
-    Capability { name: "streams.rack.aware.assignment.tags", level: 3 },
-    Capability { name: "streams.task.offset.interval.ms", level: 3 },
-    Capability { name: crate::config::RETENTION_PAUSED, level: 4 },
-    Capability { name: remote_storage::GRACE, level: 4 },
-    Capability { name: "vltava.log.scrub.bytes.per.second", level: 4 },
-    Capability { name: "vltava.log.scrub.interval.ms", level: 4 },
-    Capability { name: crate::balancer::DECOMMISSIONED, level: 4 },
-    Capability { name: crate::balancer::RATE, level: 4 },
-    Capability { name: crate::balancer::TOPIC_SETTING, level: 4 },
-    Capability { name: "vltava.balancing.disk.percent.max", level: 4 },
-    Capability { name: "vltava.balancing.interval.ms", level: 4 },
-    Capability { name: "vltava.balancing.mode", level: 4 },
-    Capability { name: "vltava.balancing.tolerance.bytes", level: 4 },
-    Capability { name: "vltava.healing.delay.ms", level: 4 },
-    Capability { name: "vltava.healing.mode", level: 4 },
-    // An older leader would not validate.
-    Capability { name: schema_validation::KEY, level: 4 },
-    Capability { name: schema_validation::KEY_PAYLOAD, level: 4 },
-    Capability { name: schema_validation::KEY_STRATEGY, level: 4 },
-    Capability { name: schema_validation::VALUE, level: 4 },
-    Capability { name: schema_validation::VALUE_PAYLOAD, level: 4 },
-    Capability { name: schema_validation::VALUE_STRATEGY, level: 4 },
-    Capability { name: condition::ENABLE, level: 5 },
-    Capability { name: condition::QUIET, level: 5 },
-    Capability { name: condition::TIMEOUT, level: 5 },
-    Capability { name: crate::racks::LEADER_RACK, level: 5 },
-    Capability { name: crate::racks::NETWORKS, level: 5 },
-    // An older controller would delete the topic, and an older leader would deliver at once.
-    Capability { name: crate::deletion_protection::BROKER_SETTING, level: 6 },
-    Capability { name: crate::deletion_protection::TOPIC_SETTING, level: 6 },
-    Capability { name: "vltava.share.delivery.delay.ms", level: 6 },
-];
-
 /// Capabilities whose records also need a `metadata.version`.
 const METADATA_VERSIONS: &[(Capability, MetadataVersion)] = &[
     (SCRAM_USERS, MetadataVersion::SCRAM),
@@ -182,7 +121,7 @@ const METADATA_VERSIONS: &[(Capability, MetadataVersion)] = &[
 /// Whether a dynamic config was added together with those of Kafka 4.4, so that earlier Kafka releases lack it.
 #[must_use]
 pub fn is_config_since_kafka_4_4(name: &str) -> bool {
-    CONFIGS.iter().any(|config| config.name == name && config.level == 3)
+    required_by_config(name).is_some_and(|config| config.level == 3)
 }
 
 impl Capability {
@@ -390,7 +329,8 @@ fn required_by_topic(name: &str) -> Option<Capability> {
 }
 
 pub(crate) fn required_by_config(name: &str) -> Option<Capability> {
-    CONFIGS.iter().copied().find(|config| config.name == name)
+    let definition = ResourceKind::ALL.into_iter().find_map(|kind| config::find(kind, name))?;
+    (definition.since > FIRST_RELEASE).then_some(Capability { name: definition.name, level: definition.since })
 }
 
 fn required_by_feature(name: &str, level: i16) -> Option<Capability> {

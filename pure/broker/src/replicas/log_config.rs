@@ -2,7 +2,7 @@
 
 use crate::context::Context;
 use log::{Cleanup, RemoteConfig};
-use metadata::config::{Compression, Overrides, Resource, TopicConfig};
+use metadata::config::{Compression, TopicConfig};
 use record::{Codec, TimestampType};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -23,14 +23,7 @@ impl Configs {
     }
 
     pub fn get(&mut self, context: &Context, id: TopicId, name: &Text) -> Arc<log::Config> {
-        let derive = || {
-            let none = Overrides::new();
-            let set = context.image.overrides(&Resource::topic(name.clone())).unwrap_or(&none);
-            let topic = TopicConfig::effective(&context.settings.values, set);
-            let mut remote = remote_config(name, &topic);
-            remote.uploads &= self.has_bucket;
-            Arc::new(log::Config { remote, ..log_config(&topic, context) })
-        };
+        let derive = || Arc::new(log_config(context, name, self.has_bucket));
         self.by_topic.entry(id).or_insert_with(derive).clone()
     }
 
@@ -44,8 +37,11 @@ impl Configs {
 }
 
 /// Converts a topic's configuration to the log's.
-fn log_config(topic: &TopicConfig, context: &Context) -> log::Config {
-    let live = &context.settings;
+fn log_config(context: &Context, name: &Text, has_bucket: bool) -> log::Config {
+    let (live, overrides) = (&context.settings, context.image.topic_overrides(name));
+    let topic = &TopicConfig::effective(&live.values, overrides);
+    let mut remote = remote_config(name, topic);
+    remote.uploads &= has_bucket;
     let ms = |value: i64| u64::try_from(value).unwrap_or(u64::MAX);
     let never = |value: i64| if value == i64::MAX { u64::MAX } else { ms(value) };
     let bound = |value: i64| u64::try_from(value).ok();
@@ -80,7 +76,7 @@ fn log_config(topic: &TopicConfig, context: &Context) -> log::Config {
         clock_uncertainty_ms: context.time.uncertainty_ms(),
         cleaner_enable: live.get(setting!("log.cleaner.enable")),
         cleaner_dedupe_buffer_bytes: live.unsigned(setting!("log.cleaner.dedupe.buffer.size")),
-        remote: RemoteConfig::default(),
+        remote,
     }
 }
 

@@ -107,6 +107,11 @@ pub struct Definition {
     pub doc: &'static str,
     /// Omitted from DescribeConfigs, as in Kafka.
     pub internal: bool,
+    /// The `vltava.version` level from which it may be set dynamically. An older controller rejects every change to a
+    /// resource that has a config which it does not know, and an older leader would not obey it.
+    pub(crate) since: i16,
+    /// For a topic setting, the name of the broker setting that is derived from it and provides its default.
+    pub broker_default: Option<&'static str>,
     /// A list that must not be empty if it is set.
     needs_element: bool,
 }
@@ -123,6 +128,8 @@ macro_rules! constructors {
                 status: Status::Active,
                 doc: "",
                 internal: false,
+                since: crate::upgrade::FIRST_RELEASE,
+                broker_default: None,
                 needs_element: false,
             }
         })*
@@ -180,6 +187,17 @@ impl Definition {
 
     pub(super) const fn internal(mut self) -> Definition {
         self.internal = true;
+        self
+    }
+
+    pub(super) const fn since(mut self, level: i16) -> Definition {
+        self.since = level;
+        self
+    }
+
+    /// Also defines a cluster-wide broker setting of this name, with the same type, default, valid values and description.
+    pub(super) const fn broker_default(mut self, name: &'static str) -> Definition {
+        self.broker_default = Some(name);
         self
     }
 

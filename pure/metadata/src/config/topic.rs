@@ -2,11 +2,12 @@
 
 use super::definition::{Definition, Value};
 use super::setting::{Position, Setting, TOPIC, Type};
-use super::table::SYNONYMS;
-use super::{Overrides, ResourceKind, Settings, Source, find};
+use super::table::{DERIVED_SYNONYMS, SYNONYMS};
+use super::{Overrides, ResourceKind, Settings, Source, definitions, find};
 use types::Text;
 
 /// The broker setting that provides a topic setting's default.
+#[derive(Clone, Copy)]
 pub struct BrokerSynonym {
     pub name: &'static str,
     index: usize,
@@ -42,13 +43,19 @@ pub(super) const fn hours(name: &'static str) -> BrokerSynonym {
     BrokerSynonym::new(name, Some(3_600_000))
 }
 
+/// Topic settings with their synonyms. The first entry of a name counts.
+fn all_synonyms() -> impl Iterator<Item = (&'static str, &'static [BrokerSynonym])> {
+    let derived = definitions(ResourceKind::Topic).zip(DERIVED_SYNONYMS);
+    SYNONYMS.iter().copied().chain(derived.map(|(topic, synonym)| (topic.name, synonym.as_slice())))
+}
+
 pub(super) fn synonyms(topic_config: &str) -> &'static [BrokerSynonym] {
-    SYNONYMS.iter().find(|(name, _)| *name == topic_config).map_or(&[], |(_, beside)| beside)
+    all_synonyms().find(|(name, _)| *name == topic_config).map(|(_, synonyms)| synonyms).unwrap_or_default()
 }
 
 /// The topic setting whose default this broker setting is.
 pub(super) fn of_broker_setting(name: &str) -> Option<&'static str> {
-    SYNONYMS.iter().find(|(_, synonyms)| synonyms.iter().any(|synonym| synonym.name == name)).map(|(topic, _)| *topic)
+    all_synonyms().find(|(_, synonyms)| synonyms.iter().any(|synonym| synonym.name == name)).map(|(topic, _)| topic)
 }
 
 /// `name`, followed by the broker settings that it falls back to, in order of precedence.

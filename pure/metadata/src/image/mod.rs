@@ -144,6 +144,13 @@ impl Image {
         self.configs.get(resource).map(AsRef::as_ref)
     }
 
+    /// The dynamic configs of a topic. Empty if it has none, or does not exist.
+    #[must_use]
+    pub fn topic_overrides(&self, name: &Text) -> &Overrides {
+        static NONE: Overrides = Overrides::new();
+        self.overrides(&Resource::topic(name.clone())).unwrap_or(&NONE)
+    }
+
     /// All resources that have dynamic configs, with those configs.
     pub fn configured(&self) -> impl Iterator<Item = (&Resource, &Overrides)> {
         self.configs.iter().map(|(resource, overrides)| (resource, overrides.as_ref()))

@@ -502,10 +502,12 @@ fn every_setting_is_used_or_marked_inactive() {
     let topic = include_str!("../../../../pure/metadata/src/config/table/topic.rs");
     let (_, rest) = topic.split_once("const SYNONYMS").expect("the table");
     let (table, _) = rest.split_once("\n];").expect("its end");
+    let derived = definitions(ResourceKind::Topic).filter_map(|topic| Some([topic.name, topic.broker_default?]));
     let synonyms: Vec<Vec<String>> = table
         .split("]),")
         .map(|entry| entry.split('"').skip(1).step_by(2).map(str::to_owned).collect::<Vec<_>>())
         .filter(|entry| !entry.is_empty())
+        .chain(derived.map(|names| names.map(str::to_owned).to_vec()))
         .collect();
     let mut idle = Vec::new();
     for kind in [ResourceKind::Broker, ResourceKind::Topic] {

@@ -163,13 +163,11 @@ pub const TABLE: &[Definition] = &[
     int("transactional.id.expiration.ms", "604800000")
         .at_least(1)
         .doc("Time without activity after which a transactional id expires."),
-    boolean("unclean.leader.election.enable", "false")
-        .cluster_wide()
-        .doc("Allows an out-of-sync replica to become leader as a last resort, which can lose committed records."),
     long("unclean.leader.election.interval.ms", "300000").at_least(1).inactive(UNCLEAN_INTERVAL).internal(),
     string("vltava.metadata.home", NULL)
         .valid(Valid::OneOf(&["zookeeper", "quorum", "quorum-only"]))
         .cluster_wide()
+        .since(2)
         .doc(
             "Metadata store of a cluster that started in ZooKeeper. Change it online with `vltava cluster \
              move-metadata`; it cannot be set for a single broker.",

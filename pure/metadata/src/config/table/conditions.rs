@@ -4,16 +4,16 @@ use super::super::definition::{Definition, NULL, boolean, long};
 use crate::condition::{ENABLE, MAINTENANCE_WAIT, QUIET, TIMEOUT};
 
 pub const TABLE: &[Definition] = &[
-    boolean(ENABLE, "true").cluster_wide().doc(
+    boolean(ENABLE, "true").cluster_wide().since(5).doc(
         "Whether a broker that hangs, is much slower than the others, lacks disk space or has a wrong clock gives \
          up its leaderships, and leaves the ISRs that it delays. With false, demoted brokers return at once, and \
          one that hangs is fenced after broker.session.timeout.ms.",
     ),
-    long(QUIET, "10000").at_least(0).cluster_wide().doc(
+    long(QUIET, "10000").at_least(0).cluster_wide().since(5).doc(
         "How long a degraded broker must be free of its fault before it returns. The time doubles, up to 64 times this, whenever \
          it is demoted again soon.",
     ),
-    long(TIMEOUT, NULL).at_least(500).cluster_wide().doc(
+    long(TIMEOUT, NULL).at_least(500).cluster_wide().since(5).doc(
         "How long brokers wait for another before it is demoted. Constant waits of a fifth of this count as slowness. Unset: \
          1500; but if broker.session.timeout.ms or replica.lag.time.max.ms is set, the larger of them, and slowness does not count.",
     ),

@@ -8,15 +8,21 @@ use super::{
 pub const TABLE: &[Definition] = &[
     boolean("errors.deadletterqueue.auto.create.topics.enable", "false")
         .cluster_wide()
+        .since(3)
         .doc("Creates the dead-letter topic of a share group if it does not exist."),
     string("errors.deadletterqueue.topic.name.prefix", "dlq.")
         .cluster_wide()
+        .since(3)
         .doc("Prefix that the names of dead-letter topics must have. Empty allows any name."),
     int("group.consumer.assignment.interval.ms", "1000")
         .at_least(0)
         .cluster_wide()
         .doc("Minimum time between two target assignments of a consumer group."),
-    boolean("group.consumer.assignor.offload.enable", "true").cluster_wide().inactive(ASSIGNOR_THREADS).internal(),
+    boolean("group.consumer.assignor.offload.enable", "true")
+        .cluster_wide()
+        .since(3)
+        .inactive(ASSIGNOR_THREADS)
+        .internal(),
     list("group.consumer.assignors", "uniform,range")
         .needs_element()
         .doc("Assignors that consumer groups may use: uniform and range. The first is the default."),
@@ -72,7 +78,11 @@ pub const TABLE: &[Definition] = &[
         .at_least(0)
         .cluster_wide()
         .doc("Minimum time between two target assignments of a share group."),
-    boolean("group.share.assignor.offload.enable", "true").cluster_wide().inactive(ASSIGNOR_THREADS).internal(),
+    boolean("group.share.assignor.offload.enable", "true")
+        .cluster_wide()
+        .since(3)
+        .inactive(ASSIGNOR_THREADS)
+        .internal(),
     list("group.share.assignors", "simple").needs_element().inactive(SHARE_ASSIGNOR),
     int("group.share.delivery.count.limit", "5")
         .between(2, 10)
@@ -145,7 +155,11 @@ pub const TABLE: &[Definition] = &[
         .at_least(0)
         .cluster_wide()
         .doc("Minimum time between two target assignments of a streams group."),
-    boolean("group.streams.assignor.offload.enable", "true").cluster_wide().inactive(ASSIGNOR_THREADS).internal(),
+    boolean("group.streams.assignor.offload.enable", "true")
+        .cluster_wide()
+        .since(3)
+        .inactive(ASSIGNOR_THREADS)
+        .internal(),
     list("group.streams.assignors", "sticky").needs_element().inactive(STREAMS_ASSIGNOR),
     int("group.streams.heartbeat.interval.ms", "5000")
         .at_least(1)

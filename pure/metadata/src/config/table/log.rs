@@ -1,7 +1,7 @@
-//! Broker settings for logs. Most are defaults for topic settings.
+//! Broker settings for logs. Most defaults of topic settings are derived in `topic.rs`.
 
-use super::super::definition::{Definition, NULL, Valid, boolean, double, int, list, long, string};
-use super::{CLEANER_IO, COPY_LAG, DIRECTORIES, DISK_THREADS, POLICIES, TIMESTAMP_TYPES};
+use super::super::definition::{Definition, NULL, Valid, boolean, double, int, list, long};
+use super::{CLEANER_IO, DIRECTORIES, DISK_THREADS};
 
 pub const TABLE: &[Definition] = &[
     long("log.cleaner.backoff.ms", "15000")
@@ -11,41 +11,17 @@ pub const TABLE: &[Definition] = &[
     long("log.cleaner.dedupe.buffer.size", "134217728")
         .cluster_wide()
         .doc("Maximum memory for all compactions together, in bytes. Their part of vltava.memory.bytes applies if it is lower."),
-    long("log.cleaner.delete.retention.ms", "86400000")
-        .at_least(0)
-        .cluster_wide()
-        .doc("Time that tombstones are retained after their first compaction."),
     boolean("log.cleaner.enable", "true").doc("Enables log compaction."),
     double("log.cleaner.io.buffer.load.factor", "0.9").cluster_wide().inactive(CLEANER_IO),
     int("log.cleaner.io.buffer.size", "524288").at_least(0).cluster_wide().inactive(CLEANER_IO),
     double("log.cleaner.io.max.bytes.per.second", "1.7976931348623157E308").cluster_wide().doc("Limit on the bytes that compaction reads and writes on a broker. While a limited compaction of a partition runs, \
          its retention waits. 0 counts as 1, and a negative value means no limit."),
-    long("log.cleaner.max.compaction.lag.ms", "9223372036854775807")
-        .at_least(1)
-        .cluster_wide()
-        .doc("Maximum time before a record becomes eligible for compaction, regardless of the dirty ratio."),
-    double("log.cleaner.min.cleanable.ratio", "0.5")
-        .valid(Valid::Fraction(0.0, 1.0))
-        .cluster_wide()
-        .doc("Fraction of a log that must be uncompacted (dirty) before it is compacted."),
-    long("log.cleaner.min.compaction.lag.ms", "0")
-        .at_least(0)
-        .cluster_wide()
-        .doc("Minimum age of a record before it can be compacted."),
     int("log.cleaner.threads", "1").at_least(1).cluster_wide().inactive(DISK_THREADS),
-    list("log.cleanup.policy", "delete").valid(Valid::ListOf(POLICIES)).cluster_wide().doc(
-        "`delete` removes old segments, and `compact` retains the latest record of each key. They can be \
-         combined.",
-    ),
     list("log.dir", "/tmp/kafka-logs").needs_element().doc("Log directories, used if log.dirs is unset."),
     long("log.dir.failure.timeout.ms", "30000").at_least(1).inactive(DIRECTORIES),
     list("log.dirs", NULL).needs_element().doc(
         "Log directories. A new replica is placed in the one with the fewest replicas. A new node stores the \
          metadata log in the first.",
-    ),
-    long("log.flush.interval.messages", "9223372036854775807").at_least(1).cluster_wide().doc(
-        "Number of records after which a partition is flushed with fsync. With 1, a write is acknowledged \
-         only after its fsync.",
     ),
     long("log.flush.interval.ms", NULL)
         .cluster_wide()
@@ -57,14 +33,6 @@ pub const TABLE: &[Definition] = &[
     int("log.flush.start.offset.checkpoint.interval.ms", "60000")
         .at_least(0)
         .doc("Interval at which the start offset of each log is checkpointed."),
-    int("log.index.interval.bytes", "4096")
-        .at_least(0)
-        .cluster_wide()
-        .doc("Bytes appended between two entries of the offset index."),
-    int("log.index.size.max.bytes", "10485760")
-        .at_least(4)
-        .cluster_wide()
-        .doc("Maximum size of an index file. A segment is rolled when its index is full."),
     long("log.initial.task.delay.ms", "30000")
         .at_least(0)
         .internal()
@@ -77,24 +45,6 @@ pub const TABLE: &[Definition] = &[
         .at_least(-2)
         .cluster_wide()
         .doc("Default of local.retention.ms for tiered topics."),
-    long("log.message.timestamp.after.max.ms", "3600000")
-        .at_least(0)
-        .cluster_wide()
-        .doc("Maximum time that a record's CreateTime may be ahead of the broker's clock."),
-    long("log.message.timestamp.before.max.ms", "9223372036854775807")
-        .at_least(0)
-        .cluster_wide()
-        .doc("Maximum time that a record's CreateTime may be behind the broker's clock."),
-    string("log.message.timestamp.type", "CreateTime")
-        .valid(Valid::OneOf(TIMESTAMP_TYPES))
-        .cluster_wide()
-        .doc("CreateTime keeps the producer's timestamps; LogAppendTime replaces them with the broker's time."),
-    boolean("log.preallocate", "false").cluster_wide().doc("Preallocates the disk space of each new segment."),
-    long("log.remote.copy.lag.bytes", "-1").at_least(-1).cluster_wide().inactive(COPY_LAG),
-    long("log.remote.copy.lag.ms", "0").at_least(-1).cluster_wide().inactive(COPY_LAG),
-    long("log.retention.bytes", "-1")
-        .cluster_wide()
-        .doc("Partition size above which the oldest segments are deleted, or -1 for no limit."),
     long("log.retention.check.interval.ms", "300000")
         .at_least(1)
         .doc("Maximum interval between checks for segments to delete. If the clock is set forward, retention and \
@@ -119,10 +69,6 @@ pub const TABLE: &[Definition] = &[
         .cluster_wide()
         .doc("Age at which a segment is rolled, even if it is not full."),
     int("log.segment.bytes", "1073741824").at_least(1_048_576).cluster_wide().doc("Size at which a segment is rolled."),
-    long("log.segment.delete.delay.ms", "60000")
-        .at_least(0)
-        .cluster_wide()
-        .doc("Delay before the files of a deleted segment are removed, so that reads in progress can finish."),
     int("num.recovery.threads.per.data.dir", "2").at_least(1).cluster_wide().inactive(DISK_THREADS),
     long("vltava.log.dirty.bytes.max", "0").at_least(0).doc(
         "The data per log directory that may await write-back before appends to it are delayed. 0 adapts it to \
@@ -130,18 +76,18 @@ pub const TABLE: &[Definition] = &[
          directories together stay below the kernel's threshold, usually 10 % of the memory. Outside Linux, 0 \
          means no limit.",
     ),
-    long("vltava.log.free.bytes.min", "0").at_least(0).cluster_wide().doc(
+    long("vltava.log.free.bytes.min", "0").at_least(0).cluster_wide().since(2).doc(
         "A log directory with less free space than this gives up its leaderships, and rejects produce requests for \
          those that no other replica takes, so that reads and deletions keep working. 0 disables the check.",
     ),
-    boolean("vltava.log.retention.paused", "false").cluster_wide().doc(
+    boolean("vltava.log.retention.paused", "false").cluster_wide().since(4).doc(
         "Pauses retention, compaction and the expiry of group offsets. `vltava restore` sets it. A dynamic false \
          does not override a static true.",
     ),
-    long("vltava.log.scrub.bytes.per.second", "8388608").at_least(0).cluster_wide().doc(
+    long("vltava.log.scrub.bytes.per.second", "8388608").at_least(0).cluster_wide().since(4).doc(
         "The rate at which a broker reads its logs in the background to find damage. 0 disables background scrubbing.",
     ),
-    long("vltava.log.scrub.interval.ms", "604800000").at_least(1).cluster_wide().doc(
+    long("vltava.log.scrub.interval.ms", "604800000").at_least(1).cluster_wide().since(4).doc(
         "The time between the starts of two background scrubs of a broker. The first begins ten minutes after the \
          broker's start, or after this time if it is shorter.",
     ),

@@ -18,12 +18,13 @@ mod topic;
 use super::ResourceKind;
 use super::definition::{Definition, Impact, Reason, long};
 pub use non_broker::NON_BROKER;
-pub use topic::SYNONYMS;
+pub use topic::{DERIVED_SYNONYMS, SYNONYMS};
 
 /// Configurations of the broker, by subject.
 pub const BROKER: &[&[Definition]] = &[
     server::TABLE,
     log::TABLE,
+    topic::DERIVED,
     groups::TABLE,
     cluster::TABLE,
     balancer::TABLE,

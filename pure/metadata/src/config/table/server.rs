@@ -2,7 +2,7 @@
 
 use super::super::definition::{Definition, NULL, Valid, boolean, class, int, list, long, password, string};
 use super::{
-    CODECS, EARLY_LISTENERS, JVM, NODE_TIMEOUTS, POLICY, PURGATORY, QUEUE, QUOTA_CALLBACK, REPORTERS, STARTUP, THREADS,
+    EARLY_LISTENERS, JVM, NODE_TIMEOUTS, POLICY, PURGATORY, QUEUE, QUOTA_CALLBACK, REPORTERS, STARTUP, THREADS,
     UNSTABLE,
 };
 
@@ -21,22 +21,6 @@ pub const TABLE: &[Definition] = &[
          clients.",
     ),
     class("client.quota.callback.class", NULL).inactive(QUOTA_CALLBACK),
-    int("compression.gzip.level", "-1")
-        .valid(Valid::GzipLevel)
-        .cluster_wide()
-        .doc("Compression level if compression.type is gzip."),
-    int("compression.lz4.level", "9")
-        .between(1, 17)
-        .cluster_wide()
-        .doc("Compression level if compression.type is lz4."),
-    string("compression.type", "producer")
-        .valid(Valid::OneOf(CODECS))
-        .cluster_wide()
-        .doc("Compression codec of stored batches. `producer` keeps the producer's codec."),
-    int("compression.zstd.level", "3")
-        .between(-131_072, 22)
-        .cluster_wide()
-        .doc("Compression level if compression.type is zstd."),
     list("config.providers", "").cluster_wide().doc(
         "Names of the env, file and directory providers that resolve placeholders. Only those declared at \
          startup are used.",
@@ -72,10 +56,6 @@ pub const TABLE: &[Definition] = &[
         .valid(Valid::Counts)
         .cluster_wide()
         .doc("Overrides of max.connections.per.ip, as comma-separated address:count pairs."),
-    int("max.decompressed.message.bytes", "2147483639").between(1, 2_147_483_639).cluster_wide().doc(
-        "Largest record that is accepted in a compressed batch, in bytes after decompression. Stored records are not \
-         affected.",
-    ),
     int("max.incremental.fetch.session.cache.slots", "1000")
         .at_least(0)
         .doc("Maximum number of incremental fetch sessions of consumers. Followers have as many on each shard."),
@@ -90,10 +70,6 @@ pub const TABLE: &[Definition] = &[
     int("metrics.num.samples", "2").at_least(1).inactive(JVM),
     string("metrics.recording.level", "INFO").inactive(JVM),
     long("metrics.sample.window.ms", "30000").at_least(1).inactive(JVM),
-    int("min.insync.replicas", "1").at_least(1).cluster_wide().doc(
-        "Minimum ISR size for writes with acks=all. With fewer in-sync replicas, they fail with \
-         NOT_ENOUGH_REPLICAS.",
-    ),
     int("node.id", NULL).at_least(0).doc("Id of this node, unique in its cluster."),
     int("num.io.threads", "8").at_least(1).cluster_wide().inactive(THREADS),
     int("num.network.threads", "3").at_least(1).cluster_wide().inactive(THREADS),
@@ -148,7 +124,7 @@ pub const TABLE: &[Definition] = &[
     ),
     string(crate::mirror::SOURCES_DIR, "/etc/vltava/sources")
         .doc("Directory with a client properties file, NAME.properties, for each source of a mirror link."),
-    list(crate::racks::NETWORKS, "").valid(Valid::Networks).cluster_wide().doc(
+    list(crate::racks::NETWORKS, "").valid(Valid::Networks).cluster_wide().since(5).doc(
         "The racks of client addresses as CIDR:RACK pairs, for counting the traffic between racks. The first match applies.",
     ),
     list("vltava.console.proxies", "")
@@ -180,7 +156,7 @@ pub const TABLE: &[Definition] = &[
          `SCRAM-SHA-512=[name=alice,password=secret]`. Set it on every controller. It does not change an \
          existing cluster.",
     ),
-    boolean(crate::deletion_protection::BROKER_SETTING, "false").cluster_wide().doc(
+    boolean(crate::deletion_protection::BROKER_SETTING, "false").cluster_wide().since(6).doc(
         "Refuses the deletion of `__consumer_offsets`, `__transaction_state`, `__share_group_state` and the schema registry's topic.",
     ),
     string("vltava.log.format", "text")
