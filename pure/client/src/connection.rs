@@ -98,9 +98,10 @@ pub struct Connection {
     pub transaction_version: (i64, i16),
 }
 
-/// Part of every problem that suggests missing TLS or SASL settings. The client's released error type holds only the text of a
-/// problem, so this is how its callers recognize one.
-pub const LISTENER_REQUIRES: &str = "the listener requires";
+/// Whether bytes from a broker begin with a TLS alert or handshake record instead of a response.
+pub fn is_tls_record(received: &[u8]) -> bool {
+    matches!(received, [0x15 | 0x16, 3, ..])
+}
 
 /// A failure that requires closing the connection.
 #[derive(Debug, PartialEq, Eq)]
@@ -243,8 +244,8 @@ impl Connection {
         results: &mut Vec<CallResult>,
     ) -> Result<(), Broken> {
         // A TLS alert would be read as the length of a response that never arrives.
-        if matches!(self.phase, Phase::Negotiating(_)) && matches!(bytes[..], [0x15 | 0x16, 3, ..]) {
-            let why = format!("{LISTENER_REQUIRES} TLS: set security.protocol to SSL or SASL_SSL");
+        if matches!(self.phase, Phase::Negotiating(_)) && is_tls_record(&bytes[..]) {
+            let why = "the listener requires TLS: set security.protocol to SSL or SASL_SSL".to_owned();
             return Err(Broken { why, failure: Failure::Disconnected });
         }
         while let Some(frame) = wire::split_message(bytes, FRAME_BYTES_MAX).map_err(|_| invalid_response())? {

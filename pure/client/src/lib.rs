@@ -18,7 +18,7 @@ mod stats;
 pub use admin::Admin;
 pub use cluster::{Call, Cluster, Failure, Options, Target};
 #[doc(hidden)]
-pub use connection::LISTENER_REQUIRES;
+pub use connection::is_tls_record;
 #[doc(hidden)]
 pub use consumer::fetch_session::{FetchTarget, Session as FetchSession};
 pub use consumer::share::{

@@ -3,7 +3,7 @@
 use crate::connector::{Dialer, Identifying, Stream};
 use crate::security::tls::explain;
 use bytes::{Buf, Bytes, BytesMut};
-use client::{Credentials, LISTENER_REQUIRES};
+use client::Credentials;
 use std::collections::VecDeque;
 use std::io::{Error, ErrorKind, IoSlice, Result};
 use std::pin::{Pin, pin};
@@ -22,9 +22,22 @@ pub enum Cause {
     Denied,
     /// The broker rejected a reauthentication, but may accept a new connection.
     ReauthenticationRejected,
-    ClosedByPeer,
+    ClosedByPeer {
+        /// It did so where it would expect a TLS handshake or SASL authentication that this client is not configured for.
+        may_lack_security: bool,
+    },
+    /// The listener responded to plaintext with TLS.
+    UnexpectedTls,
     #[default]
     Other,
+}
+
+impl Cause {
+    /// Whether the listener may require TLS or SASL settings that the client does not have.
+    #[must_use]
+    pub fn may_lack_security(self) -> bool {
+        matches!(self, Cause::ClosedByPeer { may_lack_security: true } | Cause::UnexpectedTls)
+    }
 }
 
 #[derive(Debug)]
@@ -113,16 +126,21 @@ impl Connection {
 
     fn ended(&mut self, error: Error) -> SocketEvent {
         let error = explain(error);
+        let was_open = matches!(std::mem::replace(&mut self.state, State::Ended), State::Open(_));
+        let hint = self.hints.last().copied().flatten().filter(|_| was_open);
         let cause = match error.kind() {
-            ErrorKind::UnexpectedEof | ErrorKind::ConnectionReset | ErrorKind::BrokenPipe => Cause::ClosedByPeer,
+            ErrorKind::UnexpectedEof | ErrorKind::ConnectionReset | ErrorKind::BrokenPipe => {
+                Cause::ClosedByPeer { may_lack_security: hint.is_some() }
+            }
             // The OS also reports `PermissionDenied`, for errors that a retry may fix.
             ErrorKind::PermissionDenied if error.raw_os_error().is_none() => Cause::Denied,
             _ => Cause::Other,
         };
-        let was_open = matches!(std::mem::replace(&mut self.state, State::Ended), State::Open(_));
-        let hint = self.hints.last().copied().flatten().filter(|_| was_open && cause == Cause::ClosedByPeer);
-        let hint = hint.map(|hint| format!("; if {LISTENER_REQUIRES} {hint}")).unwrap_or_default();
-        SocketEvent::Ended { why: format!("{error}{hint}"), cause }
+        let why = match hint.filter(|_| cause.may_lack_security()) {
+            Some(hint) => format!("{error}; if the listener requires {hint}"),
+            None => error.to_string(),
+        };
+        SocketEvent::Ended { why, cause }
     }
 
     fn read(&mut self, context: &mut Context<'_>) -> Poll<Result<SocketEvent>> {

@@ -48,9 +48,7 @@ pub trait Engine: Send + 'static {
     /// Delivers the completions to their callers, and leaves `completions` empty.
     fn deliver_completions(_completions: &mut Self::Completions) {}
     /// A connection failed or was closed. `problem` has its address and the cause.
-    fn on_problem(&mut self, _problem: &str) {}
-    /// As `last_problem`, for an authentication failure, which waiting does not fix.
-    fn denied(&mut self, _problem: &str) {}
+    fn on_problem(&mut self, _problem: &str, _cause: Cause) {}
     /// The last handle was dropped, so the engine should finish its pending work.
     fn abandon(&mut self, now: Now);
     /// Whether nothing is left to do once abandoned.
@@ -391,11 +389,7 @@ impl<E: Engine> Driver<E> {
     fn on_problem(&mut self, engine: &mut E, address: String, why: &str, cause: Cause) {
         let problem = format!("{address}: {why}");
         self.unlogged.push((address, Err(why.to_owned())));
-        if cause == Cause::Denied {
-            engine.denied(&problem)
-        } else {
-            engine.on_problem(&problem)
-        }
+        engine.on_problem(&problem, cause);
         let problem = Some(problem);
         *self.inner.last_problem.lock().unwrap_or_else(PoisonError::into_inner) = LastProblem { problem, cause };
     }
@@ -421,7 +415,13 @@ impl<E: Engine> Driver<E> {
             }
             Transmit::Close { link, why, is_denied } => {
                 if let (Some(closed), Some(why)) = (self.links.remove(&link), why) {
-                    self.on_problem(engine, closed.address, &why, if is_denied { Cause::Denied } else { Cause::Other });
+                    let cause = match is_denied {
+                        true => Cause::Denied,
+                        // The engine leaves what it cannot parse in the inbox.
+                        false if client::is_tls_record(&closed.inbox) => Cause::UnexpectedTls,
+                        false => Cause::Other,
+                    };
+                    self.on_problem(engine, closed.address, &why, cause);
                 }
             }
         }

@@ -3,7 +3,11 @@
 use crate::text::{name, some};
 use crate::text::{printable, printable_lines};
 use std::process::ExitCode;
-use vltava_client::{Error, ErrorCode, PartitionResults, TopicPartition};
+use vltava_client::{ConnectError, Error, ErrorCode, PartitionResults, TopicPartition};
+
+/// The remedy if the client may lack TLS or SASL settings.
+pub const SECURITY_HINT: &str = "for a secured cluster, pass the client's settings with --command-config FILE";
+const ADDRESS_HINT: &str = "check the address and security.protocol, or start a broker with `vltava serve`";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kind {
@@ -52,6 +56,17 @@ impl OperationError {
 
     /// Converts a client error; `doing` names the operation that failed.
     pub fn of(doing: &str, bootstrap: &str, error: &Error) -> OperationError {
+        OperationError::with_fix(doing, bootstrap, error, ADDRESS_HINT)
+    }
+
+    /// Converts a failure to connect.
+    pub fn of_connecting(bootstrap: &str, failed: &ConnectError) -> OperationError {
+        let fix = if failed.cause.may_lack_security() { SECURITY_HINT } else { ADDRESS_HINT };
+        OperationError::with_fix("connecting", bootstrap, &failed.error, fix)
+    }
+
+    /// `fix` is the remedy if no broker is reachable.
+    fn with_fix(doing: &str, bootstrap: &str, error: &Error, fix: &str) -> OperationError {
         let problem = match error {
             Error::BadAddress(given) => OperationError::usage(format!(
                 "invalid bootstrap address `{given}`: expected HOST:PORT, such as 127.0.0.1:9092"
@@ -60,14 +75,11 @@ impl OperationError {
                 let problems = problems.join("; ");
                 // A single problem need not repeat the address.
                 let cause = problems.trim_start_matches(&format!("{bootstrap}: "));
-                let fix = security_hint(cause)
-                    .unwrap_or("check the address and security.protocol, or start a broker with `vltava serve`");
                 let message = format!("cannot connect to a broker at {bootstrap} ({cause}): {fix}");
                 OperationError { kind: Kind::Unreachable, message }
             }
             Error::TimedOut { .. } | Error::Disconnected { .. } => {
-                let hint = security_hint(&error.to_string()).map(|hint| format!("; {hint}")).unwrap_or_default();
-                OperationError { kind: Kind::Unreachable, message: format!("{doing}: {error}{hint}") }
+                OperationError { kind: Kind::Unreachable, message: format!("{doing}: {error}") }
             }
             Error::Refused(refused) => {
                 let hint = hint(refused.code, refused.message.is_some());
@@ -119,9 +131,9 @@ pub fn is_denial(code: ErrorCode) -> bool {
 }
 
 /// How to pass TLS and SASL settings, if the client's reason for a closed connection says that they may be missing.
+#[deprecated(note = "use `Cause::may_lack_security` and `SECURITY_HINT`")]
 pub fn security_hint(cause: &str) -> Option<&'static str> {
-    let hint = "for a secured cluster, pass the client's settings with --command-config FILE";
-    cause.contains(vltava_client::LISTENER_REQUIRES).then_some(hint)
+    cause.contains("the listener requires").then_some(SECURITY_HINT)
 }
 
 /// A suggested fix, for errors whose broker message has none.

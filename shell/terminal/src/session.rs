@@ -8,6 +8,7 @@ use crate::table::{Table, printable};
 use crate::target::Source;
 use clap::Args;
 use indicatif::ProgressBar;
+use operations::error::SECURITY_HINT;
 use operations::schemas::is_registry_property;
 pub use operations::session::all;
 use operations::session::{AdminSession, Frontend, Progress, SHORT_TIMEOUT, STALL_LIMIT};
@@ -18,7 +19,7 @@ use std::pin::Pin;
 use std::rc::Rc;
 use std::time::Duration;
 use tokio::net::TcpStream;
-use vltava_client::{ADMIN, AdminConfig, CONSUMER, Client, Error, ErrorCode, Topic, definitions};
+use vltava_client::{ADMIN, AdminConfig, CONSUMER, Client, Discovery, Error, ErrorCode, Topic, definitions};
 
 /// The default request timeout. It leaves time to diagnose a failure within ten seconds.
 const REQUEST_TIMEOUT_SECONDS: u64 = 7;
@@ -110,16 +111,12 @@ impl Connection {
             is_of(clients) && !is_of(ADMIN)
         };
         let own = self.options.iter().filter(|(name, _)| !is_other(name)).cloned().collect();
-        let bootstrap = self.bootstrap.clone();
-        let failed = |error: Error| CliError::of("connecting", &bootstrap, &error);
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
         runtime.block_on(async {
-            let config = self.cli_config(own).map_err(failed)?;
-            let client = match self.to_controllers {
-                true => Client::to_controllers(config).await,
-                false => Client::new(config).await,
-            };
-            let client = client.map_err(failed)?;
+            let config = self.cli_config(own).map_err(|error| CliError::of("connecting", &self.bootstrap, &error))?;
+            let discovery = if self.to_controllers { Discovery::Controllers } else { Discovery::Brokers };
+            let client = Client::bootstrap(config, discovery).await;
+            let client = client.map_err(|failed| CliError::of_connecting(&self.bootstrap, &failed))?;
             let session = Rc::new(Session { client, connection: self });
             match command(session.clone()).await {
                 Err(problem) if problem.kind == Kind::Unreachable => Err(session.diagnosed(problem).await),
@@ -221,7 +218,10 @@ impl std::ops::Deref for Session {
 
 impl Session {
     /// Adds the likely cause to a timeout: unreachable brokers, or no active controller.
-    async fn diagnosed(&self, problem: CliError) -> CliError {
+    async fn diagnosed(&self, mut problem: CliError) -> CliError {
+        if self.client.last_cause().may_lack_security() {
+            problem.message = format!("{}; {SECURITY_HINT}", problem.message);
+        }
         let Ok(overview) = self.with_short_timeout(self.client.overview()).await else { return problem };
         let dialed = overview.brokers.iter().map(|broker| async {
             let address = (broker.host.as_str(), broker.port);

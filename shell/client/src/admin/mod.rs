@@ -16,7 +16,7 @@ mod transactions;
 mod users;
 
 use crate::clock::{Clock, seed};
-use crate::connection::address;
+use crate::connection::{Cause, address};
 use crate::connector::Dialer;
 use crate::consumer::Consumer;
 use crate::driver::{Engine, Owner, Shared, forward};
@@ -46,6 +46,20 @@ pub struct Client {
     clock: Clock,
 }
 
+/// A failure to connect, with the cause for which [`Error`] has no field. Not part of this crate's stable API.
+#[doc(hidden)]
+#[derive(Debug)]
+pub struct ConnectError {
+    pub error: Error,
+    pub cause: Cause,
+}
+
+impl From<Error> for ConnectError {
+    fn from(error: Error) -> ConnectError {
+        ConnectError { error, cause: Cause::Other }
+    }
+}
+
 impl Client {
     /// Connects with default options. `bootstrap` has the form `HOST:PORT,HOST:PORT`.
     ///
@@ -69,7 +83,7 @@ impl Client {
     /// [`Error::Unreachable`] if no bootstrap broker responds, [`Error::Authentication`] if TLS or SASL authentication
     /// fails, or [`Error::BadOption`] if `bootstrap.servers` is empty.
     pub async fn new(config: AdminConfig) -> Result<Client, Error> {
-        Client::bootstrap(config, Discovery::Brokers).await
+        Client::bootstrap(config, Discovery::Brokers).await.map_err(|failed| failed.error)
     }
 
     /// As `new`, but connects on first use, and does its I/O on the current Tokio runtime.
@@ -79,12 +93,14 @@ impl Client {
         Ok(Client::start(options, dialer, IoThread::current()))
     }
 
-    async fn bootstrap(config: AdminConfig, discovery: Discovery) -> Result<Client, Error> {
+    /// As `new` or `to_controllers`, with the cause of a failure.
+    #[doc(hidden)]
+    pub async fn bootstrap(config: AdminConfig, discovery: Discovery) -> Result<Client, ConnectError> {
         let (options, dialer) = config.ready(|options| options)?;
         let (reply, receiver) = oneshot::channel();
         let left = options.bootstrap.iter().map(|(host, port)| address(host, *port)).collect();
-        let client =
-            Client::start_with((options, dialer), IoThread::for_admin()?, discovery, Some(Bootstrap { left, reply }));
+        let bootstrap = Bootstrap { left, problems: Vec::new(), cause: Cause::Other, reply };
+        let client = Client::start_with((options, dialer), IoThread::for_admin()?, discovery, Some(bootstrap));
         let timeout = Duration::from_millis(client.options.connect_timeout_ms);
         tokio::select! {
             biased;
@@ -92,7 +108,7 @@ impl Client {
             () = client.shared.sleep(timeout) => {
                 let silent = client.options.bootstrap.iter().map(|(host, port)| format!("{host}:{port}: no response"));
                 let problems = client.shared.last_problem().map_or_else(|| silent.collect(), |problem| vec![problem]);
-                return Err(Error::Unreachable { problems });
+                return Err(ConnectError { error: Error::Unreachable { problems }, cause: client.shared.last_cause() });
             }
         }
         Ok(client)
@@ -114,7 +130,7 @@ impl Client {
         if bootstrap.is_some() {
             engine.cluster.learn(clock.now().at);
         }
-        let state = AdminState { engine, open: HashMap::new(), bootstrap, problems: Vec::new() };
+        let state = AdminState { engine, open: HashMap::new(), bootstrap };
         Client { shared: Owner::start(state, clock, dialer.clone(), thread), options, dialer, clock }
     }
 
@@ -181,14 +197,17 @@ pub fn addresses(text: &str) -> Result<Vec<(String, u16)>, Error> {
 pub(crate) struct Bootstrap {
     /// Addresses that have not failed yet.
     left: BTreeSet<String>,
-    reply: oneshot::Sender<Result<(), Error>>,
+    /// How the others have failed.
+    problems: Vec<String>,
+    /// The cause of one that suggests missing security settings, if any does.
+    cause: Cause,
+    reply: oneshot::Sender<Result<(), ConnectError>>,
 }
 
 struct AdminState {
     engine: Admin,
     open: HashMap<u64, oneshot::Sender<Result<Response, Failure>>>,
     bootstrap: Option<Bootstrap>,
-    problems: Vec<String>,
 }
 
 impl Engine for AdminState {
@@ -210,21 +229,22 @@ impl Engine for AdminState {
         } else if let Some(refused) = self.engine.cluster.discovery_error().filter(|refused| !refused.is_retriable())
             && let Some(bootstrap) = self.bootstrap.take()
         {
-            let _ = bootstrap.reply.send(Err(refused.clone().into()));
+            let _ = bootstrap.reply.send(Err(Error::Refused(refused.clone()).into()));
         } else if let Some(bootstrap) = self.bootstrap.take_if(|bootstrap| bootstrap.left.is_empty()) {
-            let _ = bootstrap.reply.send(Err(Error::Unreachable { problems: self.problems.clone() }));
+            let Bootstrap { problems, cause, reply, .. } = bootstrap;
+            let _ = reply.send(Err(ConnectError { error: Error::Unreachable { problems }, cause }));
         }
     }
 
-    fn on_problem(&mut self, problem: &str) {
+    fn on_problem(&mut self, problem: &str, cause: Cause) {
+        if let Some(bootstrap) = self.bootstrap.take_if(|_| cause == Cause::Denied) {
+            let _ = bootstrap.reply.send(Err(ConnectError { error: Error::Authentication(problem.to_owned()), cause }));
+        }
         let Some(bootstrap) = &mut self.bootstrap else { return };
         let failed = bootstrap.left.extract_if(.., |address| problem.starts_with(&format!("{address}: ")));
-        self.problems.extend(failed.map(|_| problem.to_owned()));
-    }
-
-    fn denied(&mut self, problem: &str) {
-        if let Some(bootstrap) = self.bootstrap.take() {
-            let _ = bootstrap.reply.send(Err(Error::Authentication(problem.to_owned())));
+        bootstrap.problems.extend(failed.map(|_| problem.to_owned()));
+        if cause.may_lack_security() {
+            bootstrap.cause = cause;
         }
     }
 

@@ -1,6 +1,6 @@
 //! Connections to controllers and to single nodes, for Vltava's broker and CLI. They are not part of this crate's stable API.
 
-use super::Client;
+use super::{Client, ConnectError};
 use crate::connection::address;
 use crate::error::Error;
 use crate::io_thread::IoThread;
@@ -16,12 +16,17 @@ impl Client {
     /// Like [`Client::new`], where the bootstrap servers are controller listeners (KIP-919). Kafka requires `Alter` on
     /// the cluster. If the bootstrap server lists no controllers, the client uses the brokers instead.
     pub async fn to_controllers(config: AdminConfig) -> Result<Client, Error> {
-        Client::bootstrap(config, Discovery::Controllers).await
+        Client::bootstrap(config, Discovery::Controllers).await.map_err(|failed| failed.error)
     }
 
     /// Connects to the first bootstrap server, a broker or a controller, and sends every request to it. Tries to
     /// connect only once.
     pub async fn direct(config: AdminConfig) -> Result<(Client, NodeVersions), Error> {
+        Client::direct_with_cause(config).await.map_err(|failed| failed.error)
+    }
+
+    /// As `direct`, with the cause of a failure.
+    pub async fn direct_with_cause(config: AdminConfig) -> Result<(Client, NodeVersions), ConnectError> {
         let (options, dialer) = config.ready(|options| options)?;
         let client = Client::start_with((options, dialer), IoThread::for_admin()?, Discovery::Direct, None);
         match client.call_once(client.deadline(), Target::Any, &DescribeNode).await {
@@ -29,9 +34,10 @@ impl Client {
             Err(Error::TimedOut { problem } | Error::Disconnected { problem }) => {
                 let first = client.options.bootstrap.first();
                 let silent = || first.map(|(host, port)| format!("{}: no response", address(host, *port)));
-                Err(Error::Unreachable { problems: problem.or_else(silent).into_iter().collect() })
+                let error = Error::Unreachable { problems: problem.or_else(silent).into_iter().collect() };
+                Err(ConnectError { error, cause: client.shared.last_cause() })
             }
-            Err(error) => Err(error),
+            Err(error) => Err(error.into()),
         }
     }
 

@@ -2,6 +2,7 @@
 
 use super::delivery::{Batch, Outcome};
 use super::waiting::{Entry, Queue};
+use crate::connection::Cause;
 use crate::driver::{Engine, forward};
 use crate::error::Error;
 use client::admin::Refused;
@@ -139,14 +140,12 @@ impl Engine for ProducerState {
         completions.wakers.drain(..).for_each(Waker::wake);
     }
 
-    fn on_problem(&mut self, problem: &str) {
+    fn on_problem(&mut self, problem: &str, cause: Cause) {
         self.last_problem = Some(problem.to_owned());
-    }
-
-    fn denied(&mut self, problem: &str) {
-        self.last_problem = Some(problem.to_owned());
-        self.may_admit = true;
-        self.progress.notify_waiters();
+        if cause == Cause::Denied {
+            self.may_admit = true;
+            self.progress.notify_waiters();
+        }
     }
 
     fn abandon(&mut self, now: Now) {

@@ -1,6 +1,7 @@
 //! Adapts the share consumer engine to the driver, and turns its events into errors, callbacks and log messages.
 
 use super::acknowledgements::{AcknowledgementResult, CommitResults, acknowledge_error, usage_error};
+use crate::connection::Cause;
 use crate::driver::{Engine, forward};
 use crate::error::Error;
 use client::admin::Refused;
@@ -153,13 +154,11 @@ impl Engine for ShareState {
         }
     }
 
-    fn on_problem(&mut self, problem: &str) {
+    fn on_problem(&mut self, problem: &str, cause: Cause) {
         self.problem = Some(problem.to_owned());
-    }
-
-    fn denied(&mut self, problem: &str) {
-        self.on_problem(problem);
-        self.wakeup.notify_one();
+        if cause == Cause::Denied {
+            self.wakeup.notify_one();
+        }
     }
 
     fn abandon(&mut self, now: Now) {

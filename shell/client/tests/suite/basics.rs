@@ -143,7 +143,34 @@ async fn a_connection_that_the_peer_closes_has_that_cause() {
         let client = Client::lazy(config.expect("it is valid")).expect("it is valid");
         let request = wire::ListGroupsRequest::default().into();
         let error = client.call_raw(vltava_client::Target::Any, request, 2000).await.expect_err("no response");
-        assert_eq!(client.last_cause(), vltava_client::Cause::ClosedByPeer, "{error}");
-        assert_eq!(error.to_string().contains(vltava_client::LISTENER_REQUIRES), protocol == "PLAINTEXT", "{error}");
+        let may_lack_security = protocol == "PLAINTEXT";
+        assert_eq!(client.last_cause(), vltava_client::Cause::ClosedByPeer { may_lack_security }, "{error}");
+        assert_eq!(error.to_string().contains("the listener requires"), may_lack_security, "{error}");
+    }
+}
+
+#[tokio::test]
+async fn a_failed_bootstrap_keeps_the_cause_that_suggests_security_settings() {
+    use tokio::io::{AsyncReadExt, AsyncWriteExt};
+    const TLS_ALERT: [u8; 7] = [0x15, 3, 3, 0, 2, 2, 50];
+    let bind = async || tokio::net::TcpListener::bind("127.0.0.1:0").await.expect("a free port");
+    let (tls, other) = (bind().await, bind().await);
+    let [tls_address, other_address] = [&tls, &other].map(|it| it.local_addr().expect("it is bound"));
+    for (listener, response) in [(tls, TLS_ALERT), (other, [0xff; 7])] {
+        tokio::spawn(async move {
+            while let Ok((mut socket, _)) = listener.accept().await {
+                let _ = socket.read_u8().await;
+                let _ = socket.write_all(&response).await;
+                let _ = socket.read_to_end(&mut Vec::new()).await;
+            }
+        });
+    }
+    for (servers, cause) in [
+        (format!("{tls_address},{other_address}"), vltava_client::Cause::UnexpectedTls),
+        (other_address.to_string(), vltava_client::Cause::Other),
+    ] {
+        let config = vltava_client::AdminConfig::from_map([("bootstrap.servers", servers)]).expect("it is valid");
+        let failed = Client::bootstrap(config, vltava_client::Discovery::Brokers).await.expect_err("it is no broker");
+        assert_eq!(failed.cause, cause, "{}", failed.error);
     }
 }

@@ -1,7 +1,7 @@
 //! Rules for probed addresses. Each names the responsible setting.
 
 use super::{Evidence, Fault, Finding, NOTE, PROBLEM, Probe};
-use crate::error::security_hint;
+use crate::error::SECURITY_HINT;
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 use vltava_client::NodeId;
@@ -89,8 +89,9 @@ fn of_failure(role: &str, probe: &Probe, node: Option<NodeId>) -> Option<Finding
         Fault::Protocol => (
             "the port is open, but the ApiVersions request failed",
             protocols,
-            security_hint(cause).unwrap_or("check that this is a client listener with the client's security.protocol"),
+            "check that this is a client listener with the client's security.protocol",
         ),
+        Fault::Security => ("the port is open, but the ApiVersions request failed", protocols, SECURITY_HINT),
         Fault::Silent => (
             "the node seems to hang: it accepts connections, but the ApiVersions request failed",
             either("", protocols),

@@ -44,6 +44,8 @@ pub enum Fault {
     /// The TCP connection timed out, or there is no route.
     Unreachable,
     Protocol,
+    /// As `Protocol`, in a way that suggests missing TLS or SASL settings.
+    Security,
     /// The port is open, but ApiVersions got no response.
     Silent,
     /// Authentication or the TLS handshake failed.

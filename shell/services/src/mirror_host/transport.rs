@@ -92,7 +92,7 @@ fn is_turned_away(error: &Error, cause: Cause) -> bool {
     match error {
         // MSK has no error code for this.
         Error::Authentication(why) => why.contains("Too many connects"),
-        Error::TimedOut { .. } => cause == Cause::ClosedByPeer,
+        Error::TimedOut { .. } => matches!(cause, Cause::ClosedByPeer { .. }),
         _ => false,
     }
 }

@@ -97,8 +97,8 @@ impl Console {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
         runtime.block_on(async {
             if !matches!(access, Access::SignIn(_)) {
-                let connected = Client::new(config.clone()).await;
-                connected.map_err(|error| CliError::of("connecting", &self.connection.bootstrap, &error))?;
+                let connected = Client::bootstrap(config.clone(), vltava_client::Discovery::Brokers).await;
+                connected.map_err(|failed| CliError::of_connecting(&self.connection.bootstrap, &failed))?;
             }
             let router = web_console::router(Options {
                 cluster: Ok(Cluster { config: Box::new(move || Ok(config.clone())), access }),

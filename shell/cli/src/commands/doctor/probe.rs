@@ -11,7 +11,7 @@ use terminal::error::CliError;
 use terminal::session::{Connection, Session};
 use tokio::net::{TcpStream, lookup_host};
 use tokio::time::timeout;
-use vltava_client::{AdminConfig, Client, Error, NodeId};
+use vltava_client::{AdminConfig, Cause, Client, ConnectError, Discovery, Error, NodeId};
 
 pub struct Prober<'a> {
     pub connection: &'a Connection,
@@ -71,23 +71,26 @@ impl Prober<'_> {
     async fn handshake(&self, probe: &mut Probe, expected: Option<NodeId>) -> Result<(), (Fault, String)> {
         // The finding already names the address.
         let (started, own) = (Instant::now(), format!("{}: ", probe.address()));
-        let failure = |error, silence| match error {
+        let protocol = |cause: Cause| if cause.may_lack_security() { Fault::Security } else { Fault::Protocol };
+        let failure = |failed: ConnectError, silence| match failed.error {
             // A listener that speaks something else responds or disconnects at once.
             Error::Unreachable { .. } | Error::TimedOut { .. } if started.elapsed() >= self.time_limit.mul_f64(0.9) => {
                 let missing = if silence == Fault::Silent { "response" } else { "metadata" };
                 (silence, format!("no {missing} within {} s", self.time_limit.as_secs()))
             }
-            Error::Unreachable { problems } => (Fault::Protocol, problems.join("; ").replacen(&own, "", 1)),
+            Error::Unreachable { problems } => (protocol(failed.cause), problems.join("; ").replacen(&own, "", 1)),
             Error::Authentication(cause) => (Fault::Denied, cause.replacen(&own, "", 1)),
-            other => (Fault::Protocol, other.to_string()),
+            other => (protocol(failed.cause), other.to_string()),
         };
-        let connected = async { Client::direct(self.config(probe)?).await };
+        let connected = async { Client::direct_with_cause(self.config(probe)?).await };
         let (client, versions) = connected.await.map_err(|error| failure(error, Fault::Silent))?;
         probe.took[2] = Some(started.elapsed());
         // Unlike a request, which is retried, this fails at once if the listener disconnects a client without SASL.
-        let bootstrapped = async { Client::new(self.config(probe)?).await };
+        let bootstrapped = async { Client::bootstrap(self.config(probe)?, Discovery::Brokers).await };
         bootstrapped.await.map_err(|error| failure(error, Fault::NoMetadata))?;
-        probe.cluster_id = client.overview_of(vec![]).await.map_err(|it| failure(it, Fault::NoMetadata))?.cluster_id;
+        let overview =
+            client.overview_of(vec![]).await.map_err(|error| ConnectError { error, cause: client.last_cause() });
+        probe.cluster_id = overview.map_err(|failed| failure(failed, Fault::NoMetadata))?.cluster_id;
         if let Some(node) = expected
             // The node id cannot be verified if the principal may not describe configs.
             && let Ok(Err(cause)) = client.is_node(node).await

@@ -64,7 +64,7 @@ fn result(probe: &Probe) -> (&'static str, &'static str) {
         Some(Fault::Name) => ("DNS failure", "name not found"),
         Some(Fault::Refused) => ("refused", "refused"),
         Some(Fault::Unreachable) => ("unreachable", "no answer"),
-        Some(Fault::Protocol) => ("protocol error", "not Kafka's protocol"),
+        Some(Fault::Protocol | Fault::Security) => ("protocol error", "not Kafka's protocol"),
         Some(Fault::Silent) => ("no response", "not Kafka's protocol"),
         Some(Fault::Denied) => ("authentication failed", "not let in"),
         Some(Fault::NoMetadata) => ("no metadata", "no metadata"),

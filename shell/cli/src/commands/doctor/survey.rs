@@ -19,7 +19,7 @@ pub async fn gather(prober: &Prober<'_>, bootstrap: &[(String, u16)], found: &mu
         let others = voters.iter().filter(|voter| !bootstrap.contains(voter));
         found.voters = all(others.map(|(host, port)| prober.probe(host, *port, None))).await;
         // A controller listener need not serve clients.
-        found.voters.retain(|probe| !matches!(probe.fault(), Some(Fault::Protocol | Fault::Denied)));
+        found.voters.retain(|probe| !matches!(probe.fault(), Some(Fault::Protocol | Fault::Security | Fault::Denied)));
     }
     // The second round asks a broker that the first has found, and sees how the cluster has reacted meanwhile.
     probe_brokers(prober, found).await?;
