@@ -2,14 +2,14 @@
 
 use super::request::{AdminRequest, Refused, done, indexes_by_topic, to_topic_partition};
 use crate::TopicPartition;
+use crate::connection::api_versions_request;
 use crate::metadata::Broker;
 use std::collections::BTreeMap;
 use types::{ErrorCode, NodeId, Text};
 use wire::describe_log_dirs_request::DescribableLogDirTopic;
 use wire::update_features_request::FeatureUpdateKey;
 use wire::{
-    ApiVersionsRequest, DescribeClusterRequest, DescribeLogDirsRequest, Request, Response, UnregisterBrokerRequest,
-    UpdateFeaturesRequest,
+    DescribeClusterRequest, DescribeLogDirsRequest, Request, Response, UnregisterBrokerRequest, UpdateFeaturesRequest,
 };
 
 /// Lists all registered brokers, including fenced ones if the receiving broker supports that (KIP-1073).
@@ -174,12 +174,7 @@ impl AdminRequest for DescribeFeatures {
     type Answer = Features;
 
     fn request(&self) -> Request {
-        ApiVersionsRequest {
-            client_software_name: Text::from_static("vltava"),
-            client_software_version: Text::from_static(env!("CARGO_PKG_VERSION")),
-            ..Default::default()
-        }
-        .into()
+        api_versions_request().into()
     }
 
     fn read(&self, response: Response) -> Result<Features, Refused> {

@@ -88,21 +88,7 @@ impl AdminRequest for CommittedOffsets {
     type Answer = BTreeMap<TopicPartition, Offset>;
 
     fn request(&self) -> Request {
-        let group = OffsetFetchRequestGroup {
-            group_id: self.group.clone(),
-            member_id: None,
-            member_epoch: -1,
-            topics: None,
-            ..Default::default()
-        };
-        OffsetFetchRequest {
-            group_id: self.group.clone(),
-            topics: None,
-            groups: vec![group],
-            require_stable: self.is_stable,
-            ..Default::default()
-        }
-        .into()
+        offset_fetch(std::slice::from_ref(&self.group), self.is_stable)
     }
 
     fn read(&self, response: Response) -> Result<Self::Answer, Refused> {
@@ -116,6 +102,14 @@ impl AdminRequest for CommittedOffsets {
         Refused::check(of_group.unwrap_or(response.error_code), None)?;
         Ok(found.into_iter().filter(|(_, at)| at.offset.0 >= 0).map(|(partition, at)| (partition, at.offset)).collect())
     }
+}
+
+/// Requests all offsets of these groups. Older versions have only `group_id`.
+fn offset_fetch(groups: &[Text], require_stable: bool) -> Request {
+    let group = |id: &Text| OffsetFetchRequestGroup { group_id: id.clone(), topics: None, ..Default::default() };
+    let group_id = groups.first().cloned().unwrap_or_default();
+    let groups = groups.iter().map(group).collect();
+    OffsetFetchRequest { group_id, topics: None, groups, require_stable, ..Default::default() }.into()
 }
 
 /// The committed offsets of several groups with the same coordinator. Brokers before Kafka 3.0 answer only for the first.
@@ -137,16 +131,7 @@ impl AdminRequest for CommittedOffsetsOfGroups<'_> {
     type Answer = Vec<(Text, Result<BTreeMap<TopicPartition, Offset>, Refused>)>;
 
     fn request(&self) -> Request {
-        let group = |id: &Text| OffsetFetchRequestGroup {
-            group_id: id.clone(),
-            member_id: None,
-            member_epoch: -1,
-            topics: None,
-            ..Default::default()
-        };
-        let (group_id, groups) =
-            (self.groups.first().cloned().unwrap_or_default(), self.groups.iter().map(group).collect());
-        OffsetFetchRequest { group_id, topics: None, groups, ..Default::default() }.into()
+        offset_fetch(self.groups, false)
     }
 
     fn read(&self, response: Response) -> Result<Self::Answer, Refused> {

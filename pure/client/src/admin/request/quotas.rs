@@ -1,6 +1,6 @@
 //! Requests that describe and alter client quotas.
 
-use super::{AdminRequest, Refused};
+use super::{AdminRequest, Refused, done};
 use crate::admin::Admin;
 use std::collections::BTreeMap;
 use types::Text;
@@ -57,7 +57,7 @@ impl AdminRequest for DescribeQuotas {
 }
 
 impl AdminRequest for AlterQuotas {
-    type Answer = ();
+    done!(AlterClientQuotas, entries);
 
     fn request(&self) -> Request {
         let part = |(kind, name): (&Text, &Option<Text>)| EntityData {
@@ -78,11 +78,5 @@ impl AdminRequest for AlterQuotas {
         };
         let validate_only = self.validate_only;
         AlterClientQuotasRequest { entries: vec![entry], validate_only, ..Default::default() }.into()
-    }
-
-    fn read(&self, response: Response) -> Result<(), Refused> {
-        let Response::AlterClientQuotas(response) = response else { return Err(Refused::foreign()) };
-        let known = response.entries.first().ok_or_else(Refused::foreign)?;
-        Refused::check(known.error_code, known.error_message.as_ref())
     }
 }

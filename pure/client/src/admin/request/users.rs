@@ -1,6 +1,6 @@
 //! Requests that describe and alter SCRAM credentials. Passwords are salted and hashed here, and never sent.
 
-use super::{AdminRequest, Refused};
+use super::{AdminRequest, Refused, done};
 use crate::admin::Admin;
 use sasl::SaslMechanism;
 use std::collections::BTreeMap;
@@ -77,16 +77,10 @@ impl AdminRequest for DescribeUsers {
 }
 
 impl AdminRequest for AlterUser {
-    type Answer = ();
+    done!(AlterUserScramCredentials, results);
 
     fn request(&self) -> Request {
         self.0.clone().into()
-    }
-
-    fn read(&self, response: Response) -> Result<(), Refused> {
-        let Response::AlterUserScramCredentials(response) = response else { return Err(Refused::foreign()) };
-        let known = response.results.first().ok_or_else(Refused::foreign)?;
-        Refused::check(known.error_code, known.error_message.as_ref())
     }
 }
 

@@ -15,6 +15,7 @@ use super::offsets::Commit;
 use super::{
     CommitError, ConsumerEvent, Context, GroupOptions, GroupProtocol, Position, TopicPartition, partitions_of,
 };
+use crate::admin::{AdminRequest, FindCoordinator};
 use crate::cluster::{Call, Failure, Target};
 use heartbeats::Heartbeats;
 use std::collections::{BTreeMap, BTreeSet};
@@ -326,12 +327,7 @@ impl Group {
     /// The coordinator's node. Starts its discovery if it is unknown.
     fn find(&mut self, context: &mut Context) -> Option<NodeId> {
         if self.coordinator.is_none() && self.finding.is_none() {
-            let request = FindCoordinatorRequest {
-                key: self.options.id.clone(),
-                key_type: 0,
-                coordinator_keys: vec![self.options.id.clone()],
-                ..Default::default()
-            };
+            let request = FindCoordinator(self.options.id.clone()).request();
             self.finding = Some(context.cluster.call(context.now.at, Target::Any, request));
         }
         self.coordinator

@@ -3,11 +3,11 @@
 //! Assignments take effect at once. Nothing is revoked, because records are locked individually.
 
 use super::{PartitionId, ShareEvent, rejection};
-use crate::admin::{Refused, coordinator};
+use crate::admin::{AdminRequest, FindCoordinator, Refused, coordinator};
 use crate::cluster::{Call, Cluster, Failure, Target};
 use std::collections::BTreeSet;
 use types::{ErrorCode, Instant, NodeId, PartitionIndex, Text, Uuid};
-use wire::{FindCoordinatorRequest, Response, ShareGroupHeartbeatRequest, ShareGroupHeartbeatResponse};
+use wire::{Response, ShareGroupHeartbeatRequest, ShareGroupHeartbeatResponse};
 
 /// Kafka's default heartbeat interval. A coordinator may delay a response for up to one interval.
 const INTERVAL_MS_DEFAULT: u64 = 5000;
@@ -145,18 +145,14 @@ impl Membership {
             cluster.disconnect(Target::Coordinator(blocking.node));
         }
         match self.coordinator {
-            None if self.lookup.is_none() => self.lookup = Some(self.find_coordinator(now, cluster)),
+            None if self.lookup.is_none() => {
+                self.lookup = Some(cluster.call(now, Target::Any, FindCoordinator(self.group_id.clone()).request()));
+            }
             Some(node) if self.heartbeat.is_none() && (self.is_urgent() || self.heartbeat_at <= now) => {
                 self.send_heartbeat(now, cluster, node);
             }
             None | Some(_) => {}
         }
-    }
-
-    fn find_coordinator(&self, now: Instant, cluster: &mut Cluster) -> Call {
-        let key = self.group_id.clone();
-        let request = FindCoordinatorRequest { coordinator_keys: vec![key.clone()], key, ..Default::default() };
-        cluster.call(now, Target::Any, request)
     }
 
     fn send_heartbeat(&mut self, now: Instant, cluster: &mut Cluster, node: NodeId) {

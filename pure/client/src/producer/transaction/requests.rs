@@ -4,7 +4,7 @@ use super::{
     ADD_PARTITIONS_MAX, COMMIT_OFFSETS_V1_MAX, Context, END_V1_MAX, Ending, Offsets, Phase, RENEW_MIN, Step,
     Transaction,
 };
-use crate::admin::{by_topic, indexes_by_topic};
+use crate::admin::{AdminRequest, FindCoordinator, FindTransactionCoordinator, by_topic, indexes_by_topic};
 use crate::cluster::Target;
 use crate::connection::{ANY_VERSION, Range};
 use crate::producer::Identity;
@@ -12,8 +12,8 @@ use types::{Instant, ProducerEpoch, ProducerId};
 use wire::add_partitions_to_txn_request::AddPartitionsToTxnTopic;
 use wire::txn_offset_commit_request::{TxnOffsetCommitRequestPartition, TxnOffsetCommitRequestTopic};
 use wire::{
-    AddOffsetsToTxnRequest, AddPartitionsToTxnRequest, EndTxnRequest, FindCoordinatorRequest, InitProducerIdRequest,
-    Request, TxnOffsetCommitRequest,
+    AddOffsetsToTxnRequest, AddPartitionsToTxnRequest, EndTxnRequest, InitProducerIdRequest, Request,
+    TxnOffsetCommitRequest,
 };
 
 impl Transaction {
@@ -53,13 +53,9 @@ impl Transaction {
         let group_id = self.offsets.front().map(|offsets| offsets.group.group_id.clone()).unwrap_or_default();
         let versions = |v1_max| if self.is_v2 { (v1_max + 1, i16::MAX) } else { (0, v1_max) };
         match step {
-            Step::FindCoordinator | Step::FindGroup => {
-                let (key, key_type) = if step == Step::FindGroup { (group_id, 0) } else { (transactional_id, 1) };
-                let coordinator_keys = vec![key.clone()];
-                let request = FindCoordinatorRequest { key, key_type, coordinator_keys, ..Default::default() };
-                // Version 0 supports only group coordinators.
-                (request.into(), (key_type.into(), i16::MAX))
-            }
+            Step::FindGroup => (FindCoordinator(group_id).request(), ANY_VERSION),
+            // Version 0 supports only group coordinators.
+            Step::FindCoordinator => (FindTransactionCoordinator(transactional_id).request(), (1, i16::MAX)),
             Step::Identify => {
                 let request = InitProducerIdRequest {
                     transactional_id: Some(transactional_id),
