@@ -71,11 +71,16 @@ impl<T: Default> Producer<T> {
 
     pub(super) fn fail_batches(&mut self, which: fn(&mut PartitionQueue<T>) -> Vec<Batch<T>>, error: &SendError) {
         for batch in self.topics.queues_mut().flat_map(which).collect::<Vec<_>>() {
-            if batch.stamp.is_some() {
-                self.spend_identity();
-            }
-            self.deliver(batch, Err(error.clone()));
+            self.fail_batch(batch, error.clone());
         }
+    }
+
+    /// A batch that was sent has used up its sequence numbers, and so leaves a gap.
+    pub(super) fn fail_batch(&mut self, batch: Batch<T>, error: SendError) {
+        if batch.stamp.is_some() {
+            self.spend_identity();
+        }
+        self.deliver(batch, Err(error));
     }
 
     pub fn poll_delivery(&mut self) -> Option<Delivery<T>> {
@@ -87,10 +92,7 @@ impl<T: Default> Producer<T> {
             let Some(queue) = self.topics.queue(queue_id) else { continue };
             for batch in queue.expired(now.at) {
                 let was_sent = batch.stamp.is_some();
-                if was_sent {
-                    self.spend_identity();
-                }
-                self.deliver(batch, Err(SendError::TimedOut { was_sent }));
+                self.fail_batch(batch, SendError::TimedOut { was_sent });
             }
         }
         self.expire_requests(now);
@@ -110,8 +112,7 @@ impl<T: Default> Producer<T> {
             }
         }
         for batch in late {
-            self.spend_identity();
-            self.deliver(batch, Err(SendError::TimedOut { was_sent: true }));
+            self.fail_batch(batch, SendError::TimedOut { was_sent: true });
         }
     }
 

@@ -77,10 +77,7 @@ impl<T: Default> Producer<T> {
                     _ => (ErrorCode::UNSUPPORTED_VERSION, "producing requires Kafka 0.11 or newer"),
                 };
                 for InFlightBatch { queue_id, serial, .. } in std::mem::take(&mut open) {
-                    if let Some(batch) = self.topics.queue(queue_id).and_then(|queue| queue.finish(serial)) {
-                        self.spend_identity();
-                        self.deliver(batch, Err(SendError::Refused { code, message: Some(why.to_owned()) }));
-                    }
+                    self.refuse(queue_id, serial, code, Some(why.to_owned()));
                 }
             }
             Err(failure) => {
@@ -95,15 +92,18 @@ impl<T: Default> Producer<T> {
         }
     }
 
+    /// Fails a batch, unless it is no longer in flight.
+    fn refuse(&mut self, queue_id: QueueId, serial: u64, code: ErrorCode, message: Option<String>) {
+        if let Some(batch) = self.topics.queue(queue_id).and_then(|queue| queue.finish(serial)) {
+            self.fail_batch(batch, SendError::Refused { code, message });
+        }
+    }
+
     /// Requeues a batch, or fails it with `code` if `retries` is exhausted.
     fn retry(&mut self, now: Now, queue_id: QueueId, serial: u64, code: ErrorCode) {
         let Some(queue) = self.topics.queue(queue_id).filter(|queue| queue.is_in_flight(serial)) else { return };
         if queue.failed(serial) >= self.options.cluster.retries_max {
-            if let Some(batch) = queue.finish(serial) {
-                self.spend_identity();
-                self.deliver(batch, Err(SendError::Refused { code, message: None }));
-            }
-            return;
+            return self.refuse(queue_id, serial, code, None);
         }
         self.metrics.batches_retried += 1;
         let wait_ms = self.cluster.backoff_ms(queue.failed(serial));
@@ -159,11 +159,8 @@ impl<T: Default> Producer<T> {
                 }
             }
             Verdict::OutOfOrder | Verdict::Refused => {
-                if let Some(batch) = queue.finish(serial) {
-                    self.spend_identity();
-                    let message = result.error_message.as_ref().map(ToString::to_string);
-                    self.deliver(batch, Err(SendError::Refused { code: result.error_code, message }));
-                }
+                let message = result.error_message.as_ref().map(ToString::to_string);
+                self.refuse(queue_id, serial, result.error_code, message);
             }
         }
     }
