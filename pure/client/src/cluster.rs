@@ -5,7 +5,7 @@
 use crate::admin::Refused;
 use crate::connection::{ANY_VERSION, Broken, CallResult, Connection, Range, Waiting};
 use crate::discovery::{self, Discovery};
-use crate::metadata::{Broker, Metadata, Topic};
+use crate::metadata::{Broker, Metadata, Partition, Topic};
 use crate::protocol::{last_with_names, versions_of};
 use crate::stats::{BrokerStats, Stats};
 use crate::{Event, LinkId, Transmit};
@@ -190,9 +190,7 @@ impl Cluster {
 
     /// Like `call`, with a timeout of `timeout_ms`.
     pub fn call_for(&mut self, now: Instant, target: Target, request: impl Into<Request>, timeout_ms: u64) -> Call {
-        let request = request.into();
-        let versions = versions_of(&request);
-        self.hold(target, request, versions, now.plus_ms(timeout_ms), now)
+        self.hold(target, request.into(), ANY_VERSION, now.plus_ms(timeout_ms), now)
     }
 
     /// Like `call`, restricted to these request versions, for a request whose meaning depends on its version.
@@ -208,13 +206,12 @@ impl Cluster {
         request: impl Into<Request>,
         (versions, delay_ms): (Range, u64),
     ) -> Call {
-        let request = request.into();
-        let (min, max) = versions_of(&request);
-        let versions = (versions.0.max(min), versions.1.min(max));
-        self.hold(target, request, versions, now.plus_ms(self.options.request_timeout_ms).plus_ms(delay_ms), now)
+        self.hold(target, request.into(), versions, now.plus_ms(self.options.request_timeout_ms).plus_ms(delay_ms), now)
     }
 
     fn hold(&mut self, target: Target, request: Request, versions: Range, deadline: Instant, now: Instant) -> Call {
+        let (min, max) = versions_of(&request);
+        let versions = (versions.0.max(min), versions.1.min(max));
         let call = Call(self.next_call);
         self.next_call += 1;
         self.held.push_back((target, Waiting { call, request, versions, deadline }));
@@ -400,6 +397,10 @@ impl Cluster {
     #[must_use]
     pub fn topic(&self, name: &str) -> Option<&Topic> {
         self.metadata.topic(name)
+    }
+
+    pub(crate) fn partition(&self, topic: &str, index: PartitionIndex) -> Option<&Partition> {
+        self.metadata.topic(topic)?.partition(index)
     }
 
     #[must_use]

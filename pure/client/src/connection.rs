@@ -295,26 +295,25 @@ impl Connection {
         let range = |known: &wire::api_versions_response::ApiVersion| {
             Some((ApiKey::from_number(known.api_key)?, (known.min_version, known.max_version)))
         };
-        let level = response.finalized_features.iter().find(|feature| feature.name == *"transaction.version");
-        self.transaction_version =
-            (response.finalized_features_epoch, level.map_or(0, |level| level.max_version_level));
+        let finalized = |name: &str| {
+            response.finalized_features.iter().find(|it| it.name == *name).map_or(0, |it| it.max_version_level)
+        };
+        self.transaction_version = (response.finalized_features_epoch, finalized("transaction.version"));
         self.versions = response.api_keys.iter().filter_map(range).collect();
         self.versions.extend(wire::own_apis::read(&response.unknown_tagged_fields));
-        let is_supported =
-            response.supported_features.iter().any(|it| it.name == *"vltava.version" && it.max_version >= 4);
-        let is_finalized =
-            response.finalized_features.iter().any(|it| it.name == *"vltava.version" && it.max_version_level >= 4);
+        let own_feature = response.supported_features.iter().find(|it| it.name == *"vltava.version");
+        let supported = own_feature.map_or(0, |it| it.max_version);
         // A node that is starting knows no finalized level yet. It checks the level itself before it forwards a request.
-        if is_finalized || is_supported && response.finalized_features_epoch < 0 {
+        if finalized("vltava.version") >= 4 || supported >= 4 && response.finalized_features_epoch < 0 {
             self.versions
                 .extend([ApiKey::ScrubReplicas, ApiKey::PlanElections, ApiKey::DescribePlan].map(|key| (key, (0, 0))));
         }
         // These concern only the receiving node, so they work during an upgrade.
-        if is_supported {
+        if supported >= 4 {
             self.versions.extend([ApiKey::DescribeHealth, ApiKey::CheckStop].map(|key| (key, (0, 0))));
         }
         // The broker checks the finalized level.
-        if response.supported_features.iter().any(|it| it.name == *"vltava.version" && it.max_version >= 5) {
+        if supported >= 5 {
             self.versions.extend([(ApiKey::AlterMaintenance, (0, 0))]);
         }
         match self.sasl {

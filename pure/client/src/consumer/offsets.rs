@@ -25,7 +25,7 @@ impl OffsetAndMetadata {
     /// The leader epoch to commit, or -1 if unknown. The next consumer must not fetch from earlier leaders, which may
     /// lack the committed offset.
     pub(crate) fn epoch_of(&self, partition: &TopicPartition, cluster: &Cluster) -> i32 {
-        let present = || Some(cluster.topic(&partition.0)?.partition(partition.1)?.leader_epoch);
+        let present = || Some(cluster.partition(&partition.0, partition.1)?.leader_epoch);
         self.leader_epoch.or_else(present).map_or(-1, |epoch| epoch.0)
     }
 }

@@ -108,7 +108,7 @@ impl<T: Default> Producer<T> {
             return queue.next_wake(now, self.options.linger_ms);
         }
         let name = &self.topics.states[queue_id.0].name;
-        let leader = self.cluster.topic(name)?.partition(queue_id.1)?.leader?;
+        let leader = self.cluster.partition(name, queue_id.1)?.leader?;
         // With the maximum of requests in flight, the batch waits for the next response instead.
         let is_busy = self.cluster.load(now, leader).is_some_and(|load| load >= self.options.in_flight_max);
         (!is_busy).then_some(now)

@@ -56,7 +56,7 @@ impl<T: Default> Producer<T> {
             if !state.existing(queue_id.1).is_some_and(is_due) {
                 continue;
             }
-            let known = self.cluster.topic(&state.name).and_then(|topic| topic.partition(queue_id.1));
+            let known = self.cluster.partition(&state.name, queue_id.1);
             let leader = known.and_then(|partition| partition.leader).unwrap_or(NodeId(-1));
             by_leader.entry(leader).or_default().push(*queue_id);
         }

@@ -161,13 +161,11 @@ impl Fetcher {
     }
 
     fn validate(&self, cluster: &Cluster, topic_partitions: &[TopicPartition]) -> OffsetForLeaderEpochRequest {
-        let known = |topic_partition: &TopicPartition| {
-            Some(cluster.topic(&topic_partition.0)?.partition(topic_partition.1)?.leader_epoch.0)
-        };
         let partitions = topic_partitions.iter().map(|topic_partition| {
+            let known = cluster.partition(&topic_partition.0, topic_partition.1);
             let partition = OffsetForLeaderPartition {
                 partition: topic_partition.1.0,
-                current_leader_epoch: known(topic_partition).unwrap_or(-1),
+                current_leader_epoch: known.map_or(-1, |it| it.leader_epoch.0),
                 leader_epoch: self.states[topic_partition].next().epoch.0,
                 ..Default::default()
             };

@@ -97,7 +97,7 @@ impl Fetcher {
 
     /// Marks the position as valid for the current leader.
     fn mark_validated(&mut self, cluster: &Cluster, partition: &TopicPartition) {
-        let known = cluster.topic(&partition.0).and_then(|topic| topic.partition(partition.1));
+        let known = cluster.partition(&partition.0, partition.1);
         if let Some(partition_state) = self.states.get_mut(partition) {
             partition_state.state = State::At;
             partition_state.failed = 0;

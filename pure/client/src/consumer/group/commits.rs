@@ -1,6 +1,6 @@
 //! Commits offsets, manually and automatically, and fetches the committed offsets of newly assigned partitions.
 
-use super::responses::error_code;
+use super::responses::cause_of;
 use super::{Group, Phase};
 use crate::admin::Refused;
 use crate::cluster::{Failure, Target};
@@ -140,7 +140,7 @@ impl Group {
         commit: Commit,
         result: &Result<Response, Failure>,
     ) {
-        let code = result.as_ref().map_err(|failure| *failure).map(error_code);
+        let code = cause_of(result);
         let result = match code {
             Ok(ErrorCode::NONE) => Ok(()),
             Ok(code) => Err(CommitError::Refused(code)),
@@ -165,25 +165,21 @@ impl Group {
         } else {
             commit.done(context.events, result);
         }
-        // A partition-level error does not affect membership.
-        let is_about_member = matches!(
-            code,
-            Err(_)
-                | Ok(ErrorCode::ILLEGAL_GENERATION
-                    | ErrorCode::FENCED_MEMBER_EPOCH
-                    | ErrorCode::UNKNOWN_MEMBER_ID
-                    | ErrorCode::FENCED_INSTANCE_ID
-                    | ErrorCode::NOT_COORDINATOR
-                    | ErrorCode::COORDINATOR_NOT_AVAILABLE
-                    | ErrorCode::REQUEST_TIMED_OUT
-                    | ErrorCode::REBALANCE_IN_PROGRESS)
-        );
-        let is_known = !matches!(
-            code,
-            Err(_)
-                | Ok(ErrorCode::NOT_COORDINATOR | ErrorCode::COORDINATOR_NOT_AVAILABLE | ErrorCode::REQUEST_TIMED_OUT)
-        );
-        if is_about_member && !(self.is_manual && is_known) {
+        let affects_member = match code {
+            Ok(ErrorCode::NOT_COORDINATOR | ErrorCode::COORDINATOR_NOT_AVAILABLE | ErrorCode::REQUEST_TIMED_OUT)
+            | Err(_) => true,
+            // A manual assignment has a coordinator, but no membership.
+            Ok(
+                ErrorCode::ILLEGAL_GENERATION
+                | ErrorCode::FENCED_MEMBER_EPOCH
+                | ErrorCode::UNKNOWN_MEMBER_ID
+                | ErrorCode::FENCED_INSTANCE_ID
+                | ErrorCode::REBALANCE_IN_PROGRESS,
+            ) => !self.is_manual,
+            // A partition-level error does not affect membership.
+            Ok(_) => false,
+        };
+        if affects_member {
             self.on_result(context, fetcher, code);
         }
     }

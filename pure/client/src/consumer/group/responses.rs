@@ -29,7 +29,7 @@ impl Group {
             if self.uses_consumer_protocol() {
                 return self.on_heartbeat_response(context, fetcher, result);
             }
-            let code = result.as_ref().map_err(|failure| *failure).map(error_code);
+            let code = cause_of(result);
             // An error for a heartbeat of a past generation is irrelevant.
             if matches!(self.phase, Phase::Stable | Phase::Unjoined | Phase::Revoking) || code.is_err() {
                 self.on_result(context, fetcher, code);
@@ -42,7 +42,7 @@ impl Group {
         if let Some((_, asked_at)) = self.offset_fetch.take_if(|(pending, _)| *pending == call) {
             let code = match result {
                 Ok(Response::OffsetFetch(response)) => Ok(self.on_offsets(context, response, asked_at, fetcher)),
-                other => other.as_ref().map_err(|failure| *failure).map(error_code),
+                other => cause_of(other),
             };
             return match code {
                 // Rejoining would not help, and would make the whole group rebalance.
@@ -72,7 +72,7 @@ impl Group {
     }
 
     fn note_result(&mut self, now: Instant, request: ApiKey, result: &Result<Response, Failure>) {
-        let cause = result.as_ref().map_err(|failure| *failure).map(error_code);
+        let cause = cause_of(result);
         let streak = self.streaks.entry(request).or_default();
         if matches!(cause, Ok(ErrorCode::NONE | ErrorCode::REBALANCE_IN_PROGRESS)) {
             streak.end();
@@ -203,9 +203,9 @@ pub(super) fn is_refusal(code: ErrorCode) -> bool {
     !is_handled && !is_transient(code)
 }
 
-/// The response's error, or the first partition-level error.
-pub(super) fn error_code(response: &Response) -> ErrorCode {
-    match response {
+/// The response's error or its first partition-level error, or else why there is no response.
+pub(super) fn cause_of(result: &Result<Response, Failure>) -> Result<ErrorCode, Failure> {
+    Ok(match result.as_ref().map_err(|failure| *failure)? {
         Response::Heartbeat(response) => response.error_code,
         Response::ConsumerGroupHeartbeat(response) => response.error_code,
         Response::JoinGroup(response) => response.error_code,
@@ -217,5 +217,5 @@ pub(super) fn error_code(response: &Response) -> ErrorCode {
             codes.into_iter().find(|code| !code.is_ok()).unwrap_or(ErrorCode::NONE)
         }
         _ => ErrorCode::UNKNOWN_SERVER_ERROR,
-    }
+    })
 }
