@@ -28,8 +28,9 @@ pub const ANY_VERSION: Range = (0, i16::MAX);
 /// The broker's version range for each API that this client knows.
 pub type Versions = BTreeMap<ApiKey, (i16, i16)>;
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 enum Phase {
+    #[default]
     Connecting,
     /// An ApiVersions request of this version is in flight.
     Negotiating(i16),
@@ -63,7 +64,7 @@ struct InFlight {
 /// The result of a call.
 pub type CallResult = (Call, Result<Response, Failure>);
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct Connection {
     /// Its address in the statistics.
     pub stats_index: usize,
@@ -140,21 +141,12 @@ impl Connection {
             address,
             client_id: Text::from(options.client_id.as_str()),
             caps: options.version_caps.clone(),
-            versions: Versions::new(),
             sasl: options.sasl,
-            wants_credentials: false,
-            authenticate_at: None,
             session_percent,
             reauthentication_timeout_ms: options.request_timeout_ms,
-            phase: Phase::Connecting,
-            correlation: 0,
-            waiting: VecDeque::new(),
-            in_flight: VecDeque::new(),
-            used_at: Instant(0),
-            outbox: Vec::new(),
             connect_by,
-            has_been_ready: false,
             transaction_version: (-1, 0),
+            ..Connection::default()
         }
     }
 

@@ -7,7 +7,7 @@ use crate::cluster::Cluster;
 use std::collections::{BTreeMap, BTreeSet};
 use types::{Instant, PartitionIndex, Text};
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct TopicState<T> {
     pub name: Text,
     /// The partition count as of the metadata epoch `epoch`; 0 while the topic is unknown.
@@ -142,16 +142,7 @@ impl<T: Default> Topics<T> {
                 // A slice would keep its whole source buffer alive.
                 let name = name.detached();
                 self.numbers.insert(name.clone(), self.states.len());
-                let (queues, used_at) = (Vec::new(), Instant(0));
-                self.states.push(TopicState {
-                    name,
-                    count: 0,
-                    epoch: 0,
-                    used_at,
-                    queues,
-                    sticky: Sticky::default(),
-                    turn: 0,
-                });
+                self.states.push(TopicState { name, ..TopicState::default() });
                 self.states.len() - 1
             });
         }

@@ -120,7 +120,7 @@ impl Lane {
             let mut partition = member.borrow_mut();
             let Some(assignment) = partition.assignment().filter(|it| it.lane == self.key) else { return false };
             if assignment.is_outdated {
-                partition.stage = Stage::Unrouted { retry_at: Instant(0) };
+                partition.stage = Stage::default();
                 return false;
             }
             selected.extend(wanted(assignment).then(|| member.clone()));

@@ -89,7 +89,7 @@ impl Copier {
         for member in partitions.values() {
             let mut partition = member.borrow_mut();
             // An append may be in flight.
-            (partition.stage, partition.tail) = (Stage::Unrouted { retry_at: Instant(0) }, None);
+            (partition.stage, partition.tail) = (Stage::default(), None);
             partition.problem.take_if(|problem| !problem.halt.is_final());
         }
         let context = Rc::new(Context {

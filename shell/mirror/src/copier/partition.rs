@@ -37,6 +37,7 @@ pub(super) struct Rules {
     pub copies_schemas: bool,
 }
 
+#[derive(Default)]
 pub(super) struct Partition {
     pub name: Name,
     pub here: Route,
@@ -81,6 +82,13 @@ pub(super) enum Stage {
     Stopped(String),
 }
 
+impl Default for Stage {
+    /// To be routed at once.
+    fn default() -> Stage {
+        Stage::Unrouted { retry_at: Instant(0) }
+    }
+}
+
 #[derive(Clone, Copy)]
 pub(super) struct Assignment {
     pub lane: LaneKey,
@@ -119,26 +127,7 @@ pub(super) struct SourceLog {
 
 impl Partition {
     pub fn new(name: Name, here: Route, rules: Rules) -> Partition {
-        let (log, tail, checkpoint, evidence, problem, source_end, starved, first_offset, watermarks) =
-            Default::default();
-        let stage = Stage::Unrouted { retry_at: Instant(0) };
-        Partition {
-            name,
-            here,
-            rules,
-            stage,
-            log,
-            tail,
-            checkpoint,
-            evidence,
-            problem,
-            source_end,
-            schemas: SchemaGate::default(),
-            starved,
-            cleaned_tail: None,
-            first_offset,
-            watermarks,
-        }
+        Partition { name, here, rules, ..Partition::default() }
     }
 
     pub fn assignment(&mut self) -> Option<&mut Assignment> {

@@ -20,7 +20,7 @@ pub(crate) struct Topology {
 }
 
 /// Where a partition's requests go.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Route {
     pub topic_id: TopicId,
     pub leader: NodeId,

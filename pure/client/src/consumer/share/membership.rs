@@ -19,8 +19,9 @@ const LEAVE_EPOCH: i32 = -1;
 
 const UNSUPPORTED: &str = "the cluster does not support share groups: they require the feature share.version=1";
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 enum State {
+    #[default]
     Unjoined,
     /// Joining at epoch 0, or a member.
     Active,
@@ -37,7 +38,7 @@ struct Heartbeat {
     sent_at: Instant,
 }
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct Membership {
     pub group_id: Text,
     /// Chosen by the client, and kept when it rejoins.
@@ -62,24 +63,8 @@ pub struct Membership {
 
 impl Membership {
     pub fn new(group_id: Text, rack: Text, cluster: &mut Cluster) -> Membership {
-        Membership {
-            group_id,
-            member_id: Text::from(Uuid::random(&mut cluster.rng).to_string()),
-            assignment: BTreeSet::new(),
-            topics: BTreeSet::new(),
-            rack,
-            state: State::Unjoined,
-            epoch: 0,
-            has_sent_join: false,
-            reported: None,
-            coordinator: None,
-            lookup: None,
-            heartbeat: None,
-            heartbeat_at: Instant(0),
-            interval_ms_max: INTERVAL_MS_DEFAULT,
-            not_before: Instant(0),
-            failures: 0,
-        }
+        let member_id = Text::from(Uuid::random(&mut cluster.rng).to_string());
+        Membership { group_id, member_id, rack, interval_ms_max: INTERVAL_MS_DEFAULT, ..Membership::default() }
     }
 
     pub fn is_active(&self) -> bool {
