@@ -1,17 +1,16 @@
 //! Checks that the link's principal may read the source's records, groups and ACLs.
 
 use super::{Check, idle_patterns};
-use crate::peer::{Route, TIMEOUT_MS, group_by};
+use crate::peer::{Route, TIMEOUT_MS, fetch_topics, group_by};
 use crate::status::summary;
 use crate::supervisor::acls;
-use crate::{Error, Name, Result, Spec, groups};
-use client::Target;
+use crate::{Error, Result, Spec, groups};
 use client::admin::{AclFilter, AclPattern, AclResource, DescribeAcls};
+use client::{FetchTarget, Target};
 use futures_util::FutureExt;
 use metadata::acl::Acl;
 use metadata::names::is_internal;
-use types::{ErrorCode, Text};
-use wire::fetch_request::{FetchPartition, FetchTopic};
+use types::{ErrorCode, LeaderEpoch, Offset, Text};
 use wire::{FetchRequest, Response};
 
 impl Check {
@@ -19,7 +18,7 @@ impl Check {
     pub(super) async fn read_access(&mut self) -> Result<()> {
         let mut probes = Vec::new();
         for (name, topic) in &self.topology.topics {
-            probes.extend(self.routes(name).next().map(|it| (it.1.leader, it)));
+            probes.extend(self.topology.routes(name).next().map(|it| (it.1.leader, it)));
             if topic.partitions.iter().any(|it| it.leader.is_none()) {
                 self.report.warning(
                     "topics",
@@ -29,7 +28,9 @@ impl Check {
             }
         }
         for (leader, own) in group_by(probes) {
-            let request = FetchRequest { max_bytes: 1, topics: own.iter().map(probe).collect(), ..Default::default() };
+            let target = |route: &Route| FetchTarget { leader_epoch: LeaderEpoch::NONE, ..route.at(Offset(i64::MAX)) };
+            let topics = fetch_topics(own.iter().map(|(name, route)| (name.clone(), target(route))), 1);
+            let request = FetchRequest { max_bytes: 1, topics, ..Default::default() };
             let response = self.source.call(Target::Node(leader), request.into(), TIMEOUT_MS).await?;
             let Response::Fetch(response) = response else { return Err(Error::unexpected()) };
             Error::check(response.error_code, None)?;
@@ -152,10 +153,4 @@ fn covers(acl: &Acl, topic: &str) -> bool {
 
 pub(super) fn denied(operation: &str) -> String {
     format!("not authorized in the source: grant {operation} to the link's principal, or use --exclude-topics")
-}
-
-fn probe(((topic, index), route): &(Name, Route)) -> FetchTopic {
-    let partition =
-        FetchPartition { partition: index.0, fetch_offset: i64::MAX, partition_max_bytes: 1, ..Default::default() };
-    FetchTopic { topic: topic.clone(), topic_id: route.topic_id, partitions: vec![partition], ..Default::default() }
 }

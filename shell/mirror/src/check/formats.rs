@@ -77,7 +77,7 @@ impl Check {
         let (mut firsts, mut unknown) = (Vec::new(), 0);
         for (compacted, time) in [(true, EARLIEST), (false, self.spec.start_time.map_or(EARLIEST, |it| it.0))] {
             let topics = self.new_topics.iter().filter(|it| is_compacted(it) == compacted);
-            let all = Vec::from_iter(topics.flat_map(|it| self.routes(&it.name)));
+            let all = Vec::from_iter(topics.flat_map(|it| self.topology.routes(&it.name)));
             let starts = self.source.list_offsets(&all, time, false).await;
             let ends = self.source.list_offsets(&all, LATEST, false).await;
             for ((name, route), offsets) in all.into_iter().zip(starts.into_iter().zip(ends)) {

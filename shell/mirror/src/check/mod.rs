@@ -21,8 +21,8 @@ mod topics;
 
 pub use report::{Finding, Report};
 
-use crate::peer::{Peer, Route, Topology};
-use crate::{Host, LocalBoxFuture, Name, Patterns, Result, Spec};
+use crate::peer::{Peer, Topology};
+use crate::{Host, LocalBoxFuture, Patterns, Result, Spec};
 use client::Target;
 use client::admin::DescribeApiVersions;
 use futures_util::future::{Either, FutureExt, join_all, select};
@@ -158,12 +158,6 @@ impl Check {
             (Ok(_), _) => return Ok(()),
         };
         Err(format!("cannot copy schemas, which --no-schemas leaves out: {why}").into())
-    }
-
-    /// The partitions of a source topic that have a leader.
-    fn routes(&self, topic: &Text) -> impl Iterator<Item = (Name, Route)> {
-        let names = self.topology.topics[topic].partitions.iter().map(|it| (topic.clone(), it.index));
-        names.filter_map(|name| self.topology.route(&name).ok().map(|route| (name, route)))
     }
 }
 

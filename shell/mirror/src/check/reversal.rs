@@ -46,8 +46,8 @@ impl Check {
         let brokers = self.host.image().alive_brokers().map(|it| it.id).collect();
         let here = self.local.list_groups(brokers, &Spec::new(self.spec.source.clone())).await?;
         let there = self.source.list_groups(self.topology.brokers.iter().copied().collect(), &self.spec).await?;
-        let routes =
-            Vec::from_iter(diverged.keys().filter(|_| self.spec.keeps_history()).flat_map(|it| self.routes(it)));
+        let kept = diverged.keys().filter(|_| self.spec.keeps_history());
+        let routes = Vec::from_iter(kept.flat_map(|it| self.topology.routes(it)));
         let starts = routes.iter().zip(self.source.list_offsets(&routes, EARLIEST, false).await);
         let starts = starts.map(|((name, _), start)| Ok((name, start?))).collect::<Result<BTreeMap<_, _>>>()?;
         let inspect = async |group: Group| {

@@ -57,7 +57,7 @@ impl Check {
 
     /// The size of each new topic's leader replicas.
     async fn source_sizes(&self) -> Result<BTreeMap<Text, u64>> {
-        let routes = self.new_topics.iter().flat_map(|it| self.routes(&it.name));
+        let routes = self.new_topics.iter().flat_map(|it| self.topology.routes(&it.name));
         let by_leader: BTreeMap<_, Vec<Name>> = crate::peer::group_by(routes.map(|(name, route)| (route.leader, name)));
         let calls = by_leader
             .into_iter()

@@ -4,7 +4,7 @@ use super::halt::Halt;
 use super::pace::Share;
 use super::partition::{Assignment, SourceLog, Stage, Step};
 use super::{Context, Shared};
-use crate::peer::{Append, EARLIEST, Fetched, LATEST, Peer, Route, group_by, records_of};
+use crate::peer::{Append, EARLIEST, Fetched, LATEST, Peer, Route, fetch_topics, group_by, records_of};
 use crate::{Error, Name, Result, checkpoints};
 use client::{FetchSession, FetchTarget, Target};
 use futures_util::future::join4;
@@ -12,7 +12,7 @@ use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::rc::Rc;
 use types::{ErrorCode, Instant, LeaderEpoch, NodeId, Now, Offset};
-use wire::fetch_request::{FetchPartition, FetchTopic, ForgottenTopic};
+use wire::fetch_request::{FetchTopic, ForgottenTopic};
 use wire::fetch_response::PartitionData;
 use wire::{FetchRequest, FetchResponse, Response};
 
@@ -246,7 +246,7 @@ impl Lane {
             let mut it = member.borrow_mut();
             let (offset, route) = (it.fetch_offset()?, it.assignment()?.route);
             lagging += usize::from(it.source_end > Some(offset));
-            Some((it.name.clone(), FetchTarget { topic: route.topic_id, offset, leader_epoch: route.leader_epoch }))
+            Some((it.name.clone(), route.at(offset)))
         };
         let wanted = BTreeMap::from_iter(members.iter().filter_map(target));
         let first = wanted.first_key_value().map(|(name, it)| (name.clone(), *it));
@@ -255,23 +255,8 @@ impl Lane {
         changed.extend(first.filter(|_| self.session.is_named));
         let as_i32 = |bytes: usize| i32::try_from(bytes).unwrap_or(i32::MAX);
         let id = |it: FetchTarget| if self.session.is_named { types::Uuid::ZERO } else { it.topic };
-        let changed = changed.into_iter().map(|((topic, index), it)| {
-            let partition = FetchPartition {
-                partition: index.0,
-                current_leader_epoch: it.leader_epoch.0,
-                fetch_offset: it.offset.0,
-                partition_max_bytes: as_i32((bytes / lagging.max(1)).max(PARTITION_BYTES_MIN)),
-                ..Default::default()
-            };
-            ((topic, id(it)), partition)
-        });
-        let changed = group_by(changed).into_iter();
-        let mut topics = Vec::from_iter(changed.map(|((topic, topic_id), partitions)| FetchTopic {
-            topic,
-            topic_id,
-            partitions,
-            ..Default::default()
-        }));
+        let changed = changed.into_iter().map(|(name, it)| (name, FetchTarget { topic: id(it), ..it }));
+        let mut topics = fetch_topics(changed, as_i32((bytes / lagging.max(1)).max(PARTITION_BYTES_MIN)));
         // A broker without a free session fills each response in the order of the request.
         self.fetches += 1;
         let (turn, count) = (self.fetches, topics.len().max(1));

@@ -4,7 +4,7 @@ use super::{Peer, Route, TIMEOUT_MS, group_by, name_of};
 use crate::status::LogOffsets;
 use crate::{Error, Name, Result};
 use bytes::Bytes;
-use client::Target;
+use client::{FetchTarget, Target};
 use futures_util::future::join_all;
 use std::collections::BTreeMap;
 use types::{ErrorCode, LeaderEpoch, NodeId, Offset, PartitionIndex, ProducerEpoch, ProducerId, Text, TopicId};
@@ -128,25 +128,9 @@ impl Peer {
 
     /// As `fetch`, for partitions of one leader. It fails if any does.
     pub async fn fetch_all(&self, all: &[(&Name, Route, Offset)], max_bytes: i32) -> Result<Vec<PartitionData>> {
-        let partitions = all.iter().map(|((topic, index), route, offset)| {
-            let partition = FetchPartition {
-                partition: index.0,
-                current_leader_epoch: route.leader_epoch.0,
-                fetch_offset: offset.0,
-                partition_max_bytes: max_bytes,
-                ..Default::default()
-            };
-            ((topic.clone(), route.topic_id), partition)
-        });
-        let topics = group_by(partitions).into_iter();
-        let topics = topics.map(|((topic, topic_id), partitions)| FetchTopic {
-            topic,
-            topic_id,
-            partitions,
-            ..Default::default()
-        });
-        let request =
-            FetchRequest { max_wait_ms: 500, min_bytes: 1, max_bytes, topics: topics.collect(), ..Default::default() };
+        let targets = all.iter().map(|(name, route, offset)| (Name::clone(name), route.at(*offset)));
+        let topics = fetch_topics(targets, max_bytes);
+        let request = FetchRequest { max_wait_ms: 500, min_bytes: 1, max_bytes, topics, ..Default::default() };
         let mut node = all[0].1.leader;
         for _ in 0..2 {
             let Response::Fetch(response) = self.call(Target::Node(node), request.clone().into(), TIMEOUT_MS).await?
@@ -189,6 +173,25 @@ impl Peer {
         }
         results.into_iter().map(|result| result.unwrap_or_else(|| Err(Error::unexpected()))).collect()
     }
+}
+
+/// The topics of a Fetch request, sorted by name.
+pub(crate) fn fetch_topics(
+    targets: impl Iterator<Item = (Name, FetchTarget)>,
+    partition_max_bytes: i32,
+) -> Vec<FetchTopic> {
+    let partitions = targets.map(|((topic, index), target)| {
+        let partition = FetchPartition {
+            partition: index.0,
+            current_leader_epoch: target.leader_epoch.0,
+            fetch_offset: target.offset.0,
+            partition_max_bytes,
+            ..Default::default()
+        };
+        ((topic, target.topic), partition)
+    });
+    let topic = |((topic, topic_id), partitions)| FetchTopic { topic, topic_id, partitions, ..Default::default() };
+    group_by(partitions).into_iter().map(topic).collect()
 }
 
 /// The partitions of a response, which names their topics or has their ids.

@@ -5,8 +5,8 @@ mod logs;
 mod topology;
 
 pub(crate) use cleaned_tail::Probe;
-pub(crate) use logs::{Append, EARLIEST, Fetched, LATEST, LocalLog, records_of};
-pub(crate) use topology::{Route, Topology, local_routes};
+pub(crate) use logs::{Append, EARLIEST, Fetched, LATEST, LocalLog, fetch_topics, records_of};
+pub(crate) use topology::{Route, Topology, local_routes, partitions_of};
 
 use crate::requests::{Action, Alter, Altered, Change};
 use crate::{Endpoint, Error, Host, Link, LocalBoxFuture, Result, Source, Spec, Transport};

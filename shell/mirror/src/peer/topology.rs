@@ -3,11 +3,11 @@
 use super::Peer;
 use crate::{Error, Name, Result};
 use client::admin::{DescribeTopics, Overview};
-use client::{Target, Topic};
+use client::{FetchTarget, Target, Topic};
 use futures_util::future::join_all;
 use metadata::Image;
 use std::collections::{BTreeMap, BTreeSet};
-use types::{ErrorCode, LeaderEpoch, NodeId, PartitionIndex, Text, TopicId};
+use types::{ErrorCode, LeaderEpoch, NodeId, Offset, PartitionIndex, Text, TopicId};
 
 const SAMPLED_BROKERS: usize = 3;
 
@@ -25,6 +25,12 @@ pub(crate) struct Route {
     pub topic_id: TopicId,
     pub leader: NodeId,
     pub leader_epoch: LeaderEpoch,
+}
+
+impl Route {
+    pub fn at(self, offset: Offset) -> FetchTarget {
+        FetchTarget { topic: self.topic_id, offset, leader_epoch: self.leader_epoch }
+    }
 }
 
 impl Peer {
@@ -86,6 +92,15 @@ impl Topology {
         let leader = partition.leader.ok_or_else(|| Error::new(ErrorCode::LEADER_NOT_AVAILABLE, "it has no leader"))?;
         Ok(Route { topic_id: topic.id, leader, leader_epoch: partition.leader_epoch })
     }
+
+    /// The partitions of a known topic that have a leader.
+    pub fn routes(&self, topic: &Text) -> impl Iterator<Item = (Name, Route)> {
+        partitions_of(&self.topics[topic]).filter_map(|name| self.route(&name).ok().map(|route| (name, route)))
+    }
+}
+
+pub(crate) fn partitions_of(topic: &Topic) -> impl Iterator<Item = Name> {
+    topic.partitions.iter().map(|it| (topic.name.clone(), it.index))
 }
 
 /// The partitions of a link's topic in this cluster, without a route if they have no leader.

@@ -1,7 +1,7 @@
 //! Nothing fences the source after a promotion, so the records that only it has are reported until the link is paused or removed.
 
 use super::{Subject, Supervisor, title};
-use crate::peer::{EARLIEST, LATEST, Topology};
+use crate::peer::{EARLIEST, LATEST, Topology, partitions_of};
 use crate::requests::Query;
 use crate::status::{LinkStatus, TopicStatus};
 use crate::{Error, Result, Spec};
@@ -34,7 +34,7 @@ impl Supervisor {
         let (topology, image, mut all) = (self.watched_topics(promoted).await?, self.host.image(), Vec::new());
         for topic in topology.topics.values().filter(|it| it.error != ErrorCode::UNKNOWN_TOPIC_OR_PARTITION) {
             Error::check(topic.error, None).map_err(|error| error.context(&topic.name))?;
-            for name in topic.partitions.iter().map(|it| (topic.name.clone(), it.index)) {
+            for name in partitions_of(topic) {
                 all.push((name.clone(), topology.route(&name).map_err(|error| error.context(title(&name)))?));
             }
         }

@@ -161,9 +161,7 @@ impl Supervisor {
     pub(crate) async fn redeliveries(&self, named: &[String]) -> Result<Vec<Redelivery>> {
         let topology = self.source.topology(Some(self.selection(named)?.into_iter().collect()), false).await?;
         let groups = self.source.list_groups(topology.brokers.iter().copied().collect(), &self.link.spec).await?;
-        let names =
-            topology.topics.values().flat_map(|topic| topic.partitions.iter().map(|it| (topic.name.clone(), it.index)));
-        let all = Vec::from_iter(names.filter_map(|name| topology.route(&name).ok().map(|route| (name, route))));
+        let all = Vec::from_iter(topology.topics.keys().flat_map(|topic| topology.routes(topic)));
         // Before the lags, so that a new record does not count as finished.
         let ends =
             BTreeMap::from_iter(all.iter().map(|(name, _)| name).zip(self.source_offsets(&all, LATEST, false).await?));

@@ -5,7 +5,7 @@
 //! keeps it until `vltava topic alter` lowers it. It cannot be unset, and `vltava mirror remove` does not delete such a
 //! link's topics.
 
-use crate::peer::{EARLIEST, LATEST, Peer, Route, local_routes};
+use crate::peer::{EARLIEST, LATEST, Peer, Route, local_routes, partitions_of};
 use crate::requests::Query;
 use crate::status::{PromotedPartition, PromotedTopic};
 use crate::{Error, Name, Phase, Promotion, Result, Spec, checkpoints};
@@ -82,8 +82,8 @@ pub(crate) async fn check(
     let (here, copies) = (local.topology(Some(topics.to_vec()), false).await?, copies(source, local).await?);
     let mut results = BTreeMap::new();
     for topic in here.topics.values() {
-        let names = topic.partitions.iter().map(|it| (topic.name.clone(), it.index));
-        let all = names.map(|name| here.route(&name).map(|route| (name, route))).collect::<Result<Vec<_>>>()?;
+        let routes = partitions_of(topic).map(|name| here.route(&name).map(|route| (name, route)));
+        let all = routes.collect::<Result<Vec<_>>>()?;
         let ends = local.list_offsets(&all, LATEST, false).await.into_iter();
         let mut ends = ends.map(|end| Ok(end?.0)).collect::<Result<Vec<_>>>()?;
         let copy = copy_of(&copies, &topic.name, topic.id);

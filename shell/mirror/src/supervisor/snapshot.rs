@@ -2,7 +2,7 @@
 
 use super::{Subject, Supervisor, title};
 use crate::groups::{self, Group, Positions};
-use crate::peer::{EARLIEST, LATEST, Route};
+use crate::peer::{EARLIEST, LATEST, Route, partitions_of};
 use crate::status::summary;
 use crate::{Error, Name, Result};
 use futures_util::FutureExt;
@@ -51,8 +51,7 @@ impl Supervisor {
             completeness.clone()?;
         }
         let mut groups = groups.map_err(|error| error.context("in the source"))?;
-        let names =
-            topology.topics.values().flat_map(|topic| topic.partitions.iter().map(|it| (topic.name.clone(), it.index)));
+        let names = topology.topics.values().flat_map(partitions_of);
         let route = |name: Name| Ok((name.clone(), topology.route(&name).map_err(|error| in_source(&name, error))?));
         let all = names.map(route).collect::<Result<Vec<_>>>()?;
         let (starts, ends) =
