@@ -105,6 +105,12 @@ impl Peer {
         Ok(groups)
     }
 
+    /// As `list_groups`, for a peer of this cluster, whose brokers are in the metadata.
+    pub async fn local_groups(&self, spec: &Spec) -> Result<BTreeMap<Text, Group>> {
+        let brokers = self.host.image().alive_brokers().map(|broker| broker.id).collect();
+        self.list_groups(brokers, spec).await
+    }
+
     pub async fn find_group(&self, id: &Text, is_share: bool) -> Result<Group> {
         let coordinator = self.request(Target::Any, FindCoordinator(id.clone())).await;
         let coordinator = coordinator.map_err(|error| error.context(format!("group {id:?}")))?;

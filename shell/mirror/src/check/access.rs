@@ -5,7 +5,7 @@ use crate::peer::{Route, TIMEOUT_MS, fetch_topics, group_by};
 use crate::status::summary;
 use crate::supervisor::acls;
 use crate::{Error, Result, Spec, groups};
-use client::admin::{AclFilter, AclPattern, AclResource, DescribeAcls};
+use client::admin::{AclFilter, AclResource, DescribeAcls};
 use client::{FetchTarget, Target};
 use futures_util::FutureExt;
 use metadata::acl::Acl;
@@ -79,8 +79,7 @@ impl Check {
             let message = "the link's principal needs Describe on these groups in the source, or use --exclude-groups";
             self.report.problem("groups", None, format!("{message}: {}", summary(&refused)));
         }
-        let brokers = self.host.image().alive_brokers().map(|it| it.id).collect();
-        let (here, mut active) = (self.local.list_groups(brokers, &self.spec).await?, Vec::new());
+        let (here, mut active) = (self.local.local_groups(&self.spec).await?, Vec::new());
         for group in copied.into_iter().filter_map(|id| here.get(id)) {
             active.extend(self.local.has_members(group).await?.then(|| format!("{:?}", group.id)));
         }
@@ -128,7 +127,7 @@ impl Check {
         };
         let own = Vec::from_iter(image.topics().map(|it| &it.name).filter(is_own));
         for acl in copied.iter().filter(|it| it.resource_type == AclResource::Topic.code()) {
-            let Some(topic) = own.iter().find(|topic| covers(acl, topic)) else { continue };
+            let Some(topic) = own.iter().find(|topic| acls::covers(acl, topic)) else { continue };
             if !image.rules().iter().any(|known| *known == Acl { id: known.id, ..acl.clone() }) {
                 let message = format!(
                     "it is not a mirror, but the source's ACL for {} on {:?} would apply to it: create that ACL here to accept \
@@ -144,11 +143,6 @@ impl Check {
 
 fn cluster_acls() -> DescribeAcls {
     DescribeAcls(AclFilter { resource: Some(AclResource::Cluster), ..AclFilter::default() })
-}
-
-fn covers(acl: &Acl, topic: &str) -> bool {
-    let name = acl.resource_name.as_str();
-    if acl.pattern_type == AclPattern::Prefixed.code() { topic.starts_with(name) } else { name == "*" || name == topic }
 }
 
 pub(super) fn denied(operation: &str) -> String {

@@ -1,7 +1,9 @@
 //! Finds topics in the message formats of Kafka before 0.11, by their setting and by each partition's first batch.
 
-use super::{Check, TOPICS_PER_REQUEST, is_compacted};
+use super::Check;
+use crate::copier::is_compacted;
 use crate::peer::{EARLIEST, LATEST, Route, records_of};
+use crate::supervisor::topics::TOPICS_PER_REQUEST;
 use crate::{Name, Result};
 use client::Target;
 use client::admin::DescribeTopicConfigs;
@@ -76,7 +78,7 @@ impl Check {
     async fn first_offsets(&self) -> (Vec<(Name, Route, Offset)>, usize) {
         let (mut firsts, mut unknown) = (Vec::new(), 0);
         for (compacted, time) in [(true, EARLIEST), (false, self.spec.start_time.map_or(EARLIEST, |it| it.0))] {
-            let topics = self.new_topics.iter().filter(|it| is_compacted(it) == compacted);
+            let topics = self.new_topics.iter().filter(|it| is_compacted(&it.configs) == compacted);
             let all = Vec::from_iter(topics.flat_map(|it| self.topology.routes(&it.name)));
             let starts = self.source.list_offsets(&all, time, false).await;
             let ends = self.source.list_offsets(&all, LATEST, false).await;

@@ -36,7 +36,6 @@ const TOTAL_MS_MAX: u64 = 45_000;
 const STEP_MS_MAX: u64 = 15_000;
 /// Without a registry, the result needs no request.
 const REGISTRY_PROBE_MS: u64 = 1_000;
-const TOPICS_PER_REQUEST: usize = 200;
 /// The highest ListOffsets versions of these Kafka releases.
 const KAFKA_2_2: i16 = 5;
 const KAFKA_3_0: i16 = 7;
@@ -178,10 +177,6 @@ fn idle_patterns(option: &str, [given, default]: [&Patterns; 2], names: &[&Text]
     let idle = given.iter().filter(|pattern| default.iter().all(|it| it != *pattern) && !matches(pattern));
     let hint = "it is a regular expression for whole names, such as orders-.* or one|two";
     idle.map(|pattern| format!("{option} {pattern} matches nothing in the source: {hint}")).collect()
-}
-
-fn is_compacted(topic: &SourceTopic) -> bool {
-    topic.configs.get("cleanup.policy").is_some_and(|policy| policy.contains("compact"))
 }
 
 #[cfg(test)]

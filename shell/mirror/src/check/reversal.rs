@@ -43,8 +43,7 @@ impl Check {
 
     /// A failback moves the link's groups to the start of these topics, and only the source's offsets move them on.
     async fn rewound_groups(&mut self, diverged: &BTreeMap<Text, [Patterns; 2]>) -> Result<()> {
-        let brokers = self.host.image().alive_brokers().map(|it| it.id).collect();
-        let here = self.local.list_groups(brokers, &Spec::new(self.spec.source.clone())).await?;
+        let here = self.local.local_groups(&Spec::new(self.spec.source.clone())).await?;
         let there = self.source.list_groups(self.topology.brokers.iter().copied().collect(), &self.spec).await?;
         let kept = diverged.keys().filter(|_| self.spec.keeps_history());
         let routes = Vec::from_iter(kept.flat_map(|it| self.topology.routes(it)));

@@ -6,7 +6,8 @@
 //!
 //! A `delete.retention.ms` below ten minutes, or below twice the estimated time of the first copy, is a warning too.
 
-use super::{Check, is_compacted};
+use super::Check;
+use crate::copier::is_compacted;
 use crate::{Name, Result};
 use client::Target;
 use client::admin::{DescribeLogDirs, LogDir};
@@ -89,7 +90,7 @@ impl Check {
         let rate = self.spec.bytes_per_second_max.unwrap_or(u64::MAX).min(ASSUMED_BYTES_PER_SECOND) * self.brokers();
         let copy_ms = self.report.source_bytes.unwrap_or(0).saturating_mul(1000) / rate;
         let advised_ms = copy_ms.saturating_mul(2).max(DELETE_RETENTION_MS_MIN);
-        for topic in self.new_topics.iter().filter(|it| is_compacted(it)) {
+        for topic in self.new_topics.iter().filter(|it| is_compacted(&it.configs)) {
             let retention_ms = topic.configs.get("delete.retention.ms").and_then(|it| it.parse::<u64>().ok());
             if let Some(ms) = retention_ms.filter(|ms| *ms < advised_ms) {
                 let message = format!(

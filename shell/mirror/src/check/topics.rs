@@ -1,8 +1,8 @@
 //! Checks that each selected topic can have a mirror here, with its settings.
 
-use super::{Check, TOPICS_PER_REQUEST, idle_patterns};
+use super::{Check, idle_patterns};
 use crate::peer::TIMEOUT_MS;
-use crate::supervisor::topics::describe;
+use crate::supervisor::topics::{TOPICS_PER_REQUEST, describe};
 use crate::{Error, Patterns, Result, Spec};
 use client::Target;
 use metadata::mirror::SourceTopic;

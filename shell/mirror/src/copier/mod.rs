@@ -206,8 +206,12 @@ fn rules(image: &Image, spec: &Spec, topic: &Text, entry: &MirroredTopic) -> Rul
     }
 }
 
+pub(crate) fn is_compacted(configs: &Overrides) -> bool {
+    configs.get("cleanup.policy").is_some_and(|policy| policy.contains("compact"))
+}
+
 /// `None` unless the topic is compacted.
 pub(crate) fn delete_retention_ms(configs: &Overrides) -> Option<i64> {
-    configs.get("cleanup.policy").filter(|policy| policy.contains("compact"))?;
-    Some(configs.get("delete.retention.ms").and_then(|ms| ms.parse().ok()).unwrap_or(DEFAULT_DELETE_RETENTION_MS))
+    let ms = configs.get("delete.retention.ms").and_then(|ms| ms.parse().ok());
+    is_compacted(configs).then_some(ms.unwrap_or(DEFAULT_DELETE_RETENTION_MS))
 }

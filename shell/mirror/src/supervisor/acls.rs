@@ -45,11 +45,7 @@ impl Supervisor {
             let is_grant = (acl.resource_type, acl.permission_type)
                 == (AclResource::Topic.code(), admin::AclPermission::Allow.code());
             let first = mirrors.range(acl.resource_name.clone()..).next();
-            let covers = |topic: &Text| {
-                *topic == acl.resource_name
-                    || acl.pattern_type == AclPattern::Prefixed.code() && topic.starts_with(&*acl.resource_name)
-            };
-            (is_grant && (acl.resource_name == "*" || first.is_some_and(covers)))
+            (is_grant && (acl.resource_name == "*" || first.is_some_and(|topic| covers(acl, topic))))
                 .then(|| (acl.principal.clone(), acl.resource_name.clone(), acl.operation))
         };
         let shared = BTreeSet::from_iter(source.iter().filter_map(grant));
@@ -75,6 +71,11 @@ pub(crate) async fn read(source: &Peer, spec: &Spec, topics: &BTreeSet<Text>) ->
         ..Acl::default()
     };
     Ok(all.into_iter().filter(|acl| applies(acl, spec, topics)).map(record).collect())
+}
+
+pub(crate) fn covers(acl: &Acl, topic: &str) -> bool {
+    let name = acl.resource_name.as_str();
+    if acl.pattern_type == AclPattern::Prefixed.code() { topic.starts_with(name) } else { name == "*" || name == topic }
 }
 
 /// The administrators of the source do not become administrators here.

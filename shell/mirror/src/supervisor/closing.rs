@@ -147,7 +147,7 @@ impl Supervisor {
 
     /// After a trial under its real group id, an application would resume behind what the trial has read.
     async fn used_groups(&self) -> Option<String> {
-        let used = match self.local_groups().await {
+        let used = match self.local.local_groups(&self.link.spec).await {
             Ok(groups) => Vec::from_iter(groups.values().filter(|it| !it.is_simple).map(|it| format!("{:?}", it.id))),
             Err(error) => return Some(error.message),
         };

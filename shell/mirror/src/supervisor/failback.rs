@@ -264,8 +264,7 @@ impl Supervisor {
                 error.context(format!("cannot rewind group {:?}, which must have no members here", group.id))
             })
         };
-        let brokers = self.host.image().alive_brokers().map(|broker| broker.id).collect();
-        let all = self.local.list_groups(brokers, &Spec::new(self.link.spec.source.clone())).await?;
+        let all = self.local.local_groups(&Spec::new(self.link.spec.source.clone())).await?;
         // A group whose coordinator is down is in no listing.
         let image = self.host.image();
         let offsets = image.topic_by_name(metadata::names::CONSUMER_OFFSETS);

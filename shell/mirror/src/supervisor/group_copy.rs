@@ -39,9 +39,7 @@ impl Supervisor {
         mode: Mode,
     ) -> Result<Vec<String>> {
         let logs = BTreeMap::from_iter(snapshot.partitions.iter().map(|(name, source)| {
-            let start = statuses
-                .get(name)
-                .map_or(Offset::ZERO, |it| self.start_of(name, it).max(Offset(it.first_offset.unwrap_or(0))));
+            let start = self.copy_start(name, statuses);
             (name.clone(), start.min(source.end)..source.end)
         }));
         let earlier = self.findings.borrow().groups.clone().unwrap_or_default();
@@ -168,7 +166,8 @@ impl Supervisor {
                 )
             }))
         };
-        let simple = self.local_groups().await?.into_values().filter(|it| it.is_simple && !it.is_share);
+        let here = self.local.local_groups(&self.link.spec).await?;
+        let simple = here.into_values().filter(|it| it.is_simple && !it.is_share);
         Ok(groups::each(simple.map(|group| orphan(group).boxed_local())).await?.into_iter().flatten().collect())
     }
 
@@ -187,7 +186,8 @@ impl Supervisor {
                 .await
                 .or_else(|error| if is_in_use(&error) { Ok(()) } else { Err(error) })
         };
-        groups::each(self.local_groups().await?.into_values().map(|group| commit(group).boxed_local())).await.map(drop)
+        let here = self.local.local_groups(&self.link.spec).await?;
+        groups::each(here.into_values().map(|group| commit(group).boxed_local())).await.map(drop)
     }
 }
 

@@ -148,8 +148,7 @@ impl Supervisor {
     /// Equal offsets do not show that the records are equal.
     async fn compare_samples(&self, snapshot: &Snapshot, statuses: &Statuses) -> Outcome<()> {
         let logs = snapshot.partitions.iter().map(|(name, source)| {
-            let start = statuses.get(name).map_or(0, |it| self.start_of(name, it).0.max(it.first_offset.unwrap_or(0)));
-            (name.clone(), start.max(source.deleted_to.0)..source.end.0)
+            (name.clone(), self.copy_start(name, statuses).max(source.deleted_to).0..source.end.0)
         });
         let (differences, check) = samples::check(&self.host, &self.link, &logs.collect()).await?;
         self.findings.borrow_mut().sample_check = Some(check);
@@ -209,10 +208,8 @@ impl Supervisor {
 
     /// The groups that have yet to read records that only the source has.
     fn unread(&self, snapshot: &Snapshot, statuses: &Statuses) -> Vec<String> {
-        let is_missing = |name: &Name, offset: Offset| {
-            let start = statuses.get(name).map(|it| self.start_of(name, it).max(Offset(it.first_offset.unwrap_or(0))));
-            Some(offset.max(snapshot.partitions[name].start)) < start
-        };
+        let is_missing =
+            |name: &Name, offset: Offset| offset.max(snapshot.partitions[name].start) < self.copy_start(name, statuses);
         let behind = snapshot.groups.iter().filter_map(|(id, (_, positions))| {
             Some((id, positions.iter().find(|(name, it)| is_missing(name, it.offset))?.0))
         });

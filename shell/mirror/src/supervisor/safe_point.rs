@@ -251,7 +251,13 @@ impl Supervisor {
         Ok(())
     }
 
-    pub(super) fn start_of(&self, name: &Name, status: &PartitionStatus) -> Offset {
+    /// Where the copied records begin. The log start offset follows only later.
+    pub(super) fn copy_start(&self, name: &Name, statuses: &Statuses) -> Offset {
+        let start = |it: &PartitionStatus| self.start_of(name, it).max(Offset(it.first_offset.unwrap_or(0)));
+        statuses.get(name).map_or(Offset::ZERO, start)
+    }
+
+    fn start_of(&self, name: &Name, status: &PartitionStatus) -> Offset {
         let raised = self.raised.get(&(status.topic_id.clone(), name.1)).copied();
         raised.unwrap_or(Offset::ZERO).max(Offset(status.log.unwrap_or_default().start))
     }

@@ -93,7 +93,7 @@ impl Supervisor {
         let listed = source.list_groups(topology.brokers.into_iter().collect(), &self.link.spec).await?;
         // No broker lists a group while it moves to another coordinator, so only its coordinator can tell that it is gone.
         let earlier = self.findings.borrow().groups.clone().unwrap_or_default();
-        let mut unlisted = if is_final { self.local_groups().await? } else { BTreeMap::new() };
+        let mut unlisted = if is_final { self.local.local_groups(&self.link.spec).await? } else { BTreeMap::new() };
         unlisted.extend(earlier.iter().map(|(id, (group, _))| (id.clone(), group.clone())));
         unlisted.retain(|id, it| {
             !listed.contains_key(id)
@@ -128,12 +128,6 @@ impl Supervisor {
         }
         self.report(Subject::DeniedGroups, denied);
         Ok(groups)
-    }
-
-    pub(super) async fn local_groups(&self) -> Result<BTreeMap<Text, Group>> {
-        self.local
-            .list_groups(self.host.image().alive_brokers().map(|broker| broker.id).collect(), &self.link.spec)
-            .await
     }
 }
 

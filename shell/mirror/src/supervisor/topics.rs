@@ -20,7 +20,7 @@ use metadata::mirror::{SourceTopic, is_followed};
 use types::{ErrorCode, Text};
 
 const CONFIGS_INTERVAL_MS: u64 = 30_000;
-const TOPICS_PER_REQUEST: usize = 200;
+pub(crate) const TOPICS_PER_REQUEST: usize = 200;
 const IMAGE_WAIT_MS: u64 = 3_000;
 /// Copied even where the source has them from its brokers' defaults: other defaults here would delete or reject records.
 const ESSENTIAL: [&str; 11] = [

@@ -11,7 +11,7 @@ pub use progress::{Outcome, Progress, Report, Request};
 
 use crate::checkpoints::{self, Checkpoints};
 use crate::peer::{EARLIEST, LATEST, Peer, Probe, Route, Topology, records_of};
-use crate::{Error, Host, Link, Name, Result};
+use crate::{Error, Host, Link, Name, Result, copier};
 use chunk::Chunk;
 use comparison::Rules;
 use futures_util::future::join;
@@ -219,8 +219,8 @@ impl<'a> Verifier<'a> {
 
     fn rules(&self, topic: &Text) -> Rules {
         let image = self.host.image();
-        let policy = image.overrides(&Resource::topic(topic.clone())).and_then(|it| it.get("cleanup.policy"));
-        Rules { is_compacted: policy.is_some_and(|it| it.contains("compact")), start_time: self.link.spec.start_time }
+        let is_compacted = image.overrides(&Resource::topic(topic.clone())).is_some_and(copier::is_compacted);
+        Rules { is_compacted, start_time: self.link.spec.start_time }
     }
 }
 
