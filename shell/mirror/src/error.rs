@@ -19,11 +19,11 @@ impl Error {
     }
 
     pub(crate) fn check(code: ErrorCode, message: Option<&Text>) -> Result<()> {
-        if code.is_ok() { Ok(()) } else { Err(Refused { code, message: message.map(Text::to_string) }.into()) }
+        Refused::check(code, message).map_err(Error::from)
     }
 
     pub(crate) fn unexpected() -> Error {
-        Error::from("unexpected response from the broker".to_owned())
+        Refused::foreign().into()
     }
 
     #[must_use]

@@ -8,7 +8,7 @@ use metadata::mirror::{Cut, SourceTopic};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use std::marker::PhantomData;
-use types::{ErrorCode, PartitionIndex, Text};
+use types::{PartitionIndex, Text};
 use wire::alter_mirror_request::{AlteredMirrorTopic, MirrorTopicConfig, MirroredAcl};
 use wire::{AlterMirrorRequest, QueryMirrorRequest, Request, Response};
 
@@ -97,9 +97,9 @@ impl<T: DeserializeOwned> AdminRequest for Typed<T> {
     }
 
     fn read(&self, response: Response) -> Result<T, Refused> {
-        let Response::QueryMirror(response) = response else { return Err(unexpected()) };
-        check(response.error_code, response.error_message)?;
-        serde_json::from_slice(&response.report).map_err(|_| unexpected())
+        let Response::QueryMirror(response) = response else { return Err(Refused::foreign()) };
+        Refused::check(response.error_code, response.error_message.as_ref())?;
+        serde_json::from_slice(&response.report).map_err(|_| Refused::foreign())
     }
 }
 
@@ -154,8 +154,8 @@ impl AdminRequest for Alter {
     }
 
     fn read(&self, response: Response) -> Result<Altered, Refused> {
-        let Response::AlterMirror(response) = response else { return Err(unexpected()) };
-        check(response.error_code, response.error_message)?;
+        let Response::AlterMirror(response) = response else { return Err(Refused::foreign()) };
+        Refused::check(response.error_code, response.error_message.as_ref())?;
         let failures = response.failures.iter().map(|it| (it.name.detached(), it.message.to_string())).collect();
         Ok(Altered { epoch: response.link_epoch, failures })
     }
@@ -189,12 +189,4 @@ fn acl(acl: &Acl) -> MirroredAcl {
         permission_type: acl.permission_type,
         ..Default::default()
     }
-}
-
-fn check(code: ErrorCode, message: Option<Text>) -> Result<(), Refused> {
-    if code.is_ok() { Ok(()) } else { Err(Refused { code, message: message.map(|it| it.to_string()) }) }
-}
-
-fn unexpected() -> Refused {
-    Refused { code: ErrorCode::UNKNOWN_SERVER_ERROR, message: Some(crate::Error::unexpected().message) }
 }

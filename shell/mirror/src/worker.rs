@@ -13,6 +13,7 @@ use client::admin::AdminRequest;
 use futures_util::future::join_all;
 use metadata::Image;
 use metadata::condition::Condition;
+use serde::Serialize;
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -118,48 +119,37 @@ impl Worker {
         let image = self.host.image();
         let find = |name: &str| image.link(name).cloned().ok_or_else(|| format!("there is no mirror link {name}"));
         let supervisor = |name: &str| find(name).map(|link| Supervisor::new(&self.host, link, Rc::default()));
-        let report = match query {
-            Query::Local { link } => serde_json::to_vec(&self.status(link.as_deref())),
-            Query::Links { link } => serde_json::to_vec(&gather(&self.local, link.as_deref()).await),
-            Query::Check { link, settings } => {
-                serde_json::to_vec(&check::run(&self.host, &link, Spec::parse(&settings)?).await?)
-            }
-            Query::PlanPromotion { link, topics } => {
-                serde_json::to_vec(&supervisor(&link)?.plan_promotion(&topics).await?)
-            }
-            Query::PlanFailover { link, topics } => {
-                serde_json::to_vec(&supervisor(&link)?.plan_failover(&topics).await?)
-            }
+        match query {
+            Query::Local { link } => json(self.status(link.as_deref())),
+            Query::Links { link } => json(gather(&self.local, link.as_deref()).await),
+            Query::Check { link, settings } => json(check::run(&self.host, &link, Spec::parse(&settings)?).await?),
+            Query::PlanPromotion { link, topics } => json(supervisor(&link)?.plan_promotion(&topics).await?),
+            Query::PlanFailover { link, topics } => json(supervisor(&link)?.plan_failover(&topics).await?),
             Query::Promoted { cluster_id, with_failovers } => {
-                serde_json::to_vec(&supervisor::reversal::promoted(&self.local, &cluster_id, with_failovers).await?)
+                json(supervisor::reversal::promoted(&self.local, &cluster_id, with_failovers).await?)
             }
-            Query::FailingBack { link } => serde_json::to_vec(&supervisor(&link)?.failing_back().await?),
-            Query::Redeliveries { link, topics } => {
-                serde_json::to_vec(&supervisor(&link)?.redeliveries(&topics).await?)
-            }
-            Query::PlanSetAside { link, topics } => {
-                serde_json::to_vec(&supervisor(&link)?.plan_set_aside(&topics).await?)
-            }
-            Query::SetAside { link, saved } => {
-                supervisor(&link)?.set_aside(&saved).await.map(|()| serde_json::to_vec(&()))?
-            }
-            Query::CanRewind => serde_json::to_vec(&()),
+            Query::FailingBack { link } => json(supervisor(&link)?.failing_back().await?),
+            Query::Redeliveries { link, topics } => json(supervisor(&link)?.redeliveries(&topics).await?),
+            Query::PlanSetAside { link, topics } => json(supervisor(&link)?.plan_set_aside(&topics).await?),
+            Query::SetAside { link, saved } => supervisor(&link)?.set_aside(&saved).await.and_then(json),
+            Query::CanRewind => json(()),
             Query::CopySchemas { link } => {
                 let copying = image.schema_link().filter(|it| it.name == *link && !it.is_paused);
                 let spec = &copying.ok_or_else(|| format!("link {link} does not copy schemas"))?.spec;
-                self.schema_requests.copy(&*self.host, spec).await.map(|()| serde_json::to_vec(&()))?
+                self.schema_requests.copy(&*self.host, spec).await.and_then(json)
             }
             Query::SchemaIds { mut topics } => {
                 topics.retain(|topic| image.mirrored_topic(topic).is_some());
                 image.schema_link().ok_or("no link copies schemas".to_owned())?;
-                serde_json::to_vec(&self.host.schema_ids(topics).await?)
+                json(self.host.schema_ids(topics).await?)
             }
-            Query::Verify(request) => {
-                serde_json::to_vec(&verify::run(&self.host, &*find(&request.link)?, &request).await?)
-            }
-        };
-        Ok(report.map_err(|error| error.to_string())?.into())
+            Query::Verify(request) => json(verify::run(&self.host, &*find(&request.link)?, &request).await?),
+        }
     }
+}
+
+fn json(report: impl Serialize) -> Result<Bytes> {
+    Ok(serde_json::to_vec(&report).map_err(|error| error.to_string())?.into())
 }
 
 /// Two brokers may take themselves for it while their images differ. Both then commit only safe offsets.

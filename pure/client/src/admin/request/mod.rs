@@ -85,7 +85,9 @@ pub struct Refused {
 
 impl Refused {
     /// The response does not match the request. `Admin` never returns one of another API.
-    pub(super) fn foreign() -> Refused {
+    #[doc(hidden)]
+    #[must_use]
+    pub fn foreign() -> Refused {
         Refused {
             code: ErrorCode::UNKNOWN_SERVER_ERROR,
             message: Some("unexpected response from the broker".to_owned()),
@@ -93,7 +95,8 @@ impl Refused {
     }
 
     /// An empty message counts as none. It is the protocol's default, which brokers send with many denials.
-    pub(crate) fn check(code: ErrorCode, message: Option<&Text>) -> Result<(), Refused> {
+    #[doc(hidden)]
+    pub fn check(code: ErrorCode, message: Option<&Text>) -> Result<(), Refused> {
         let message = message.filter(|message| !message.is_empty());
         if code.is_ok() { Ok(()) } else { Err(Refused { code, message: message.map(Text::to_string) }) }
     }
