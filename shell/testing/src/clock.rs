@@ -1,7 +1,6 @@
 //! A broker clock that tests can advance and pause.
 
 use broker::types::{self, Now, Timestamp};
-use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 use tokio::sync::watch;
 
@@ -10,17 +9,22 @@ use tokio::sync::watch;
 pub struct Clock {
     origin: Instant,
     wall_origin: Duration,
-    state: Arc<Mutex<State>>,
     /// Notifies the brokers when the test changes the time.
-    changes: watch::Sender<()>,
+    state: watch::Sender<State>,
 }
 
-#[derive(Debug, Default)]
-struct State {
+#[derive(Debug)]
+pub(crate) struct State {
     /// The offset from real time that the test has added.
     added: Duration,
     /// The current time, while the clock is paused.
     paused_at: Option<Duration>,
+}
+
+impl State {
+    fn elapsed(&self, origin: Instant) -> Duration {
+        self.paused_at.unwrap_or_else(|| origin.elapsed() + self.added)
+    }
 }
 
 impl Clock {
@@ -29,14 +33,13 @@ impl Clock {
         Clock {
             origin: Instant::now(),
             wall_origin: SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default(),
-            state: Arc::new(Mutex::new(state)),
-            changes: watch::Sender::new(()),
+            state: watch::Sender::new(state),
         }
     }
 
     /// Moves the clock forward, which triggers session timeouts, retention and delayed rebalances.
     pub fn advance(&self, by: Duration) {
-        self.change(|state, _| match &mut state.paused_at {
+        self.state.send_modify(|state| match &mut state.paused_at {
             Some(at) => *at += by,
             None => state.added += by,
         });
@@ -44,10 +47,7 @@ impl Clock {
 
     /// Pauses the clock. Only [`Clock::advance`] moves it until [`Clock::resume`].
     pub fn pause(&self) {
-        self.change(|state, origin| {
-            let at = state.paused_at.unwrap_or_else(|| origin.elapsed() + state.added);
-            state.paused_at = Some(at);
-        });
+        self.state.send_modify(|state| state.paused_at = Some(state.elapsed(self.origin)));
     }
 
     /// An alias of [`Clock::pause`].
@@ -58,9 +58,9 @@ impl Clock {
 
     /// Resumes a paused clock. If it has fallen behind real time, it catches up.
     pub fn resume(&self) {
-        self.change(|state, origin| {
+        self.state.send_modify(|state| {
             if let Some(at) = state.paused_at.take() {
-                state.added = at.saturating_sub(origin.elapsed());
+                state.added = at.saturating_sub(self.origin.elapsed());
             }
         });
     }
@@ -71,30 +71,20 @@ impl Clock {
         self.resume();
     }
 
-    fn change(&self, how: impl FnOnce(&mut State, Instant)) {
-        how(&mut self.state.lock().unwrap_or_else(PoisonError::into_inner), self.origin);
-        self.changes.send_replace(());
-    }
-
-    pub(crate) fn watch(&self) -> watch::Receiver<()> {
-        self.changes.subscribe()
-    }
-
-    fn elapsed(&self) -> Duration {
-        let state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
-        state.paused_at.unwrap_or_else(|| self.origin.elapsed() + state.added)
+    pub(crate) fn watch(&self) -> watch::Receiver<State> {
+        self.state.subscribe()
     }
 
     pub(crate) fn now(&self) -> Now {
-        let elapsed = self.elapsed();
+        let elapsed = self.state.borrow().elapsed(self.origin);
         let wall = i64::try_from((self.wall_origin + elapsed).as_millis()).unwrap_or(i64::MAX);
         Now { at: types::Instant(u64::try_from(elapsed.as_micros()).unwrap_or(u64::MAX)), wall: Timestamp(wall) }
     }
 
     /// The real time until `at`; `None` if the clock is paused before it.
     pub(crate) fn until(&self, at: types::Instant) -> Option<Duration> {
-        let left = Duration::from_micros(at.0).saturating_sub(self.elapsed());
-        let is_paused = self.state.lock().unwrap_or_else(PoisonError::into_inner).paused_at.is_some();
-        (!is_paused || left.is_zero()).then_some(left)
+        let state = self.state.borrow();
+        let left = Duration::from_micros(at.0).saturating_sub(state.elapsed(self.origin));
+        (state.paused_at.is_none() || left.is_zero()).then_some(left)
     }
 }

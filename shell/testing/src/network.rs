@@ -1,14 +1,12 @@
 //! Network fault injection: latency, partitions and dropped connections.
 
-use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 use tokio::sync::watch;
 
 /// Injects faults into one broker's connections. Clones control the same network.
 #[derive(Clone, Debug)]
 pub struct Network {
-    state: Arc<Mutex<State>>,
-    changes: watch::Sender<u64>,
+    state: watch::Sender<State>,
 }
 
 #[derive(Clone, Copy, Debug, Default)]
@@ -16,36 +14,38 @@ struct State {
     latency: Duration,
     is_cut: bool,
     refuses: bool,
+    /// The calls of `disconnect_all`.
+    disconnects: u64,
 }
 
 impl Network {
     pub(crate) fn new() -> Network {
-        Network { state: Arc::default(), changes: watch::Sender::new(0) }
+        Network { state: watch::Sender::new(State::default()) }
     }
 
     /// Delays every message that the broker receives or sends, so a round trip takes twice `latency` longer.
     pub fn set_latency(&self, latency: Duration) {
-        self.change(|state| state.latency = latency);
+        self.state.send_modify(|state| state.latency = latency);
     }
 
     /// Simulates a network partition: blocks traffic in both directions, while connections stay open.
     pub fn cut(&self) {
-        self.change(|state| state.is_cut = true);
+        self.state.send_modify(|state| state.is_cut = true);
     }
 
     /// Ends a [`Network::cut`] and delivers the blocked messages.
     pub fn heal(&self) {
-        self.change(|state| state.is_cut = false);
+        self.state.send_modify(|state| state.is_cut = false);
     }
 
     /// Sets whether new incoming connections are closed immediately.
     pub fn refuse_connections(&self, refuse: bool) {
-        self.change(|state| state.refuses = refuse);
+        self.state.send_modify(|state| state.refuses = refuse);
     }
 
     /// Closes all current connections to clients and other brokers.
     pub fn disconnect_all(&self) {
-        self.changes.send_modify(|disconnects| *disconnects += 1);
+        self.state.send_modify(|state| state.disconnects += 1);
     }
 
     /// An alias of [`Network::disconnect_all`].
@@ -54,28 +54,13 @@ impl Network {
         self.disconnect_all();
     }
 
-    fn change(&self, how: impl FnOnce(&mut State)) {
-        how(&mut self.state.lock().unwrap_or_else(PoisonError::into_inner));
-        self.changes.send_modify(|_| {});
-    }
-
-    fn state(&self) -> State {
-        *self.state.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     pub(crate) fn refuses(&self) -> bool {
-        self.state().refuses
+        self.state.borrow().refuses
     }
 
     /// Waits for as long as the network is cut, and then for its latency.
     pub(crate) async fn pass(&self) {
-        let mut changes = self.changes.subscribe();
-        while self.state().is_cut {
-            if changes.changed().await.is_err() {
-                return;
-            }
-        }
-        let latency = self.state().latency;
+        let latency = self.until(|state| !state.is_cut).await.latency;
         if !latency.is_zero() {
             tokio::time::sleep(latency).await;
         }
@@ -83,9 +68,12 @@ impl Network {
 
     /// Completes at the next `disconnect_all`.
     pub(crate) async fn disconnected(&self) {
-        let mut changes = self.changes.subscribe();
-        let before = *changes.borrow_and_update();
-        // A dropped network counts as disconnected.
-        let _ = changes.wait_for(|disconnects| *disconnects != before).await;
+        let before = self.state.borrow().disconnects;
+        self.until(|state| state.disconnects != before).await;
+    }
+
+    async fn until(&self, is_reached: impl FnMut(&State) -> bool) -> State {
+        let mut changes = self.state.subscribe();
+        *changes.wait_for(is_reached).await.expect("this network is a sender")
     }
 }
