@@ -89,14 +89,14 @@ impl Client {
     /// As `new`, but connects on first use, and does its I/O on the current Tokio runtime.
     #[doc(hidden)]
     pub fn lazy(config: AdminConfig) -> Result<Client, Error> {
-        let (options, dialer) = config.ready(|options| options)?;
+        let (options, dialer) = config.ready()?;
         Ok(Client::start(options, dialer, IoThread::current()))
     }
 
     /// As `new` or `to_controllers`, with the cause of a failure.
     #[doc(hidden)]
     pub async fn bootstrap(config: AdminConfig, discovery: Discovery) -> Result<Client, ConnectError> {
-        let (options, dialer) = config.ready(|options| options)?;
+        let (options, dialer) = config.ready()?;
         let (reply, receiver) = oneshot::channel();
         let left = options.bootstrap.iter().map(|(host, port)| address(host, *port)).collect();
         let bootstrap = Bootstrap { left, problems: Vec::new(), cause: Cause::Other, reply };

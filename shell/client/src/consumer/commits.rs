@@ -1,15 +1,12 @@
 //! Synchronous and asynchronous offset commits.
 
 use super::Consumer;
+use crate::admin::RETRY_WAIT;
 use crate::error::Error;
 use client::admin::Refused;
 use client::{CommitError, ErrorCode, Offset, OffsetAndMetadata, Text, TopicPartition};
 use std::collections::BTreeMap;
-use std::time::Duration;
 use tokio::sync::oneshot;
-
-/// The backoff after a retriable commit error.
-pub(super) const RETRY_WAIT: Duration = Duration::from_millis(100);
 
 impl Consumer {
     /// Commits the current positions, which cover every record returned so far. With stored offsets or partition streams,
@@ -66,7 +63,7 @@ impl Consumer {
                 Err(CommitError::NoMember) | Ok(()) => false,
             };
             if !is_retriable || std::time::Instant::now() >= deadline {
-                return result.map_err(|error| self.commit_error(error));
+                return result.map_err(|error| commit_error(error, self.group.as_ref(), self.shared.last_problem()));
             }
             self.shared.sleep(RETRY_WAIT).await;
         }
@@ -91,10 +88,6 @@ impl Consumer {
             let number = state.engine.commit(now, offsets);
             state.commits.insert(number, Box::new(done));
         })
-    }
-
-    fn commit_error(&self, error: CommitError) -> Error {
-        commit_error(error, self.group.as_ref(), self.shared.last_problem())
     }
 }
 

@@ -33,7 +33,7 @@ use std::time::Duration;
 use tokio::sync::Notify;
 
 /// The default close timeout of the Java consumer.
-const CLOSE_TIMEOUT: Duration = Duration::from_secs(30);
+pub(crate) const CLOSE_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Consumes records from manually assigned partitions or as a member of a consumer group.
 ///
@@ -83,7 +83,7 @@ impl Consumer {
     /// [`Error::BadOption`] if `bootstrap.servers` is empty or options conflict.
     pub fn new(config: ConsumerConfig) -> Result<Consumer, Error> {
         let ConsumerConfig { stores_offsets_manually, reports_partition_ends, .. } = config;
-        let (options, dialer) = config.ready(|options| &mut options.cluster)?;
+        let (options, dialer) = config.ready()?;
         let thread = IoThread::start(Consumer::THREAD)?;
         let client = Client::start(options.cluster.clone(), dialer, thread.clone());
         let mut consumer = Consumer::start(options, client, thread);

@@ -254,8 +254,8 @@ impl<O: Kind> Config<O> {
     }
 
     /// Validates the configuration, and returns the options and the dialer to start a client with.
-    pub(crate) fn ready(mut self, cluster: impl Fn(&mut O) -> &mut Options) -> Result<(O, Dialer), Error> {
-        let cluster = cluster(&mut self.options);
+    pub(crate) fn ready(mut self) -> Result<(O, Dialer), Error> {
+        let cluster = self.options.cluster();
         if cluster.bootstrap.is_empty() {
             return Err(Error::BadOption("bootstrap.servers is empty: set it to HOST:PORT of a broker".to_owned()));
         }
@@ -283,7 +283,7 @@ pub fn read_properties(path: impl AsRef<Path>) -> Result<Vec<(String, String)>, 
 /// The options of one kind of client.
 trait Kind: Sized {
     const CLIENTS: u8;
-    fn cluster(&self) -> &Options;
+    fn cluster(&mut self) -> &mut Options;
     /// Validates typed options, which have not been through the parser.
     fn check(&mut self) -> Result<(), String> {
         Ok(())
@@ -294,7 +294,7 @@ trait Kind: Sized {
 impl Kind for Options {
     const CLIENTS: u8 = ADMIN;
 
-    fn cluster(&self) -> &Options {
+    fn cluster(&mut self) -> &mut Options {
         self
     }
 
@@ -306,8 +306,8 @@ impl Kind for Options {
 impl Kind for ProducerOptions {
     const CLIENTS: u8 = PRODUCER;
 
-    fn cluster(&self) -> &Options {
-        &self.cluster
+    fn cluster(&mut self) -> &mut Options {
+        &mut self.cluster
     }
 
     fn check(&mut self) -> Result<(), String> {
@@ -378,8 +378,8 @@ fn reconcile(producer: &mut ProducerOptions, given: &BTreeSet<&'static str>) -> 
 impl Kind for ConsumerOptions {
     const CLIENTS: u8 = CONSUMER;
 
-    fn cluster(&self) -> &Options {
-        &self.cluster
+    fn cluster(&mut self) -> &mut Options {
+        &mut self.cluster
     }
 
     fn check(&mut self) -> Result<(), String> {
@@ -423,8 +423,8 @@ fn check_heartbeat(group: &GroupOptions) -> Result<(), String> {
 impl Kind for ShareConsumerOptions {
     const CLIENTS: u8 = SHARE_CONSUMER;
 
-    fn cluster(&self) -> &Options {
-        &self.cluster
+    fn cluster(&mut self) -> &mut Options {
+        &mut self.cluster
     }
 
     fn check(&mut self) -> Result<(), String> {

@@ -15,10 +15,10 @@ fn typed_options_are_validated_too() {
         acks: Acks::Leader,
         ..ProducerOptions::default()
     };
-    let refused = ProducerConfig::from(transactional).ready(|options| &mut options.cluster);
+    let refused = ProducerConfig::from(transactional).ready();
     assert!(refused.is_err_and(|error| error.to_string().contains("set acks=all")));
     let plain = ProducerOptions { cluster, acks: Acks::Leader, ..ProducerOptions::default() };
-    let (options, _) = ProducerConfig::from(plain).ready(|options| &mut options.cluster).expect("acks decides");
+    let (options, _) = ProducerConfig::from(plain).ready().expect("acks decides");
     assert!(!options.idempotent);
     let other = ProducerConfig::default().secured([("linger.ms", "5")]);
     assert!(other.is_err());
@@ -131,7 +131,7 @@ fn share_consumers_take_their_options_and_reject_the_rest() {
     assert!(problem(ConsumerConfig::from_text("share.acquire.mode=record_limit")).contains("use a share consumer"));
     for (text, expected) in [("", "set group.id"), ("group.id=g\nfetch.max.bytes=0", "at least 1")] {
         let config = ShareConsumerConfig::from_text(&format!("bootstrap.servers=a:1\n{text}")).expect("it parses");
-        assert!(problem(config.ready(|options| &mut options.cluster)).contains(expected), "{text}");
+        assert!(problem(config.ready()).contains(expected), "{text}");
     }
 }
 

@@ -61,7 +61,7 @@ impl Producer {
     /// # Errors
     /// [`Error::BadOption`] if `bootstrap.servers` is empty or options conflict.
     pub fn new(config: ProducerConfig) -> Result<Producer, Error> {
-        let (options, dialer) = config.ready(|options| &mut options.cluster)?;
+        let (options, dialer) = config.ready()?;
         Ok(Producer::start(options, Clock::start(), dialer, IoThread::start(Producer::THREAD)?))
     }
 

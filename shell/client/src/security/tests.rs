@@ -109,12 +109,12 @@ async fn credentials_come_from_the_options() {
 async fn tokens_come_from_a_supplier_or_a_file() {
     let bare = format!("{TOKEN};");
     let missing = login(&[("sasl.mechanism", "OAUTHBEARER"), ("sasl.jaas.config", &bare)]);
-    let message = missing.clone().ready(|options| options).expect_err("there is no token").to_string();
+    let message = missing.clone().ready().expect_err("there is no token").to_string();
     assert!(message.contains("use `token_supplier`"), "{message}");
     let supplied = missing.token_supplier(|| async { Ok(Token::from("t".to_owned())) }).expect("it is OAUTHBEARER");
     let token = |token: &str| client::Credentials::Token { token: token.to_owned(), extensions: Vec::new() };
     assert!(credentials(&supplied).await == token("t"));
-    assert!(supplied.ready(|options| options).is_ok());
+    assert!(supplied.ready().is_ok());
     let path = std::env::temp_dir().join(format!("vltava-token-{}", std::process::id()));
     std::fs::write(&path, "first\n").expect("it can be written");
     let url = format!("file://{}", path.display());

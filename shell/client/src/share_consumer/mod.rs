@@ -8,6 +8,7 @@ pub use acknowledgements::{AcknowledgementResult, CommitResults};
 use crate::admin::Client;
 use crate::clock::Clock;
 use crate::connector::Dialer;
+use crate::consumer::CLOSE_TIMEOUT;
 use crate::driver::{Engine, Owner, Shared};
 use crate::error::Error;
 use crate::io_thread::IoThread;
@@ -19,9 +20,6 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{Mutex, Notify, oneshot};
-
-/// The default close timeout of the Java consumer.
-const CLOSE_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Consumes records as a member of a share group (KIP-932), which works like a queue.
 ///
@@ -76,7 +74,7 @@ impl ShareConsumer {
     /// # Errors
     /// [`Error::BadOption`] if `bootstrap.servers` or `group.id` is empty.
     pub fn new(config: ShareConsumerConfig) -> Result<ShareConsumer, Error> {
-        let (options, dialer) = config.ready(|options| &mut options.cluster)?;
+        let (options, dialer) = config.ready()?;
         ShareConsumer::start(options, Clock::start(), dialer)
     }
 

@@ -9,8 +9,8 @@ mod tasks;
 pub use options::{FailedRecord, FailureAction, ProcessError, ProcessOptions};
 
 use super::Consumer;
-use super::commits::RETRY_WAIT;
 use super::state::{ConsumerState, PollStep};
+use crate::admin::RETRY_WAIT;
 use crate::error::Error;
 use attempts::{Attempts, Handler};
 use client::{ConsumedRecord, ConsumerEvent, Instant, Now, TopicPartition};

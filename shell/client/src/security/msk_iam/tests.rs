@@ -47,7 +47,7 @@ fn published_files_are_accepted() {
 fn typed_options_supply_the_region() {
     let typed = AdminConfig::from(read(&[MSK, IAM]).expect("it is valid").options);
     let secured = typed.secured([("security.protocol", "SASL_SSL"), ("sasl.mechanism", "AWS_MSK_IAM")]);
-    secured.and_then(|config| config.ready(|options| options)).expect("it has a token source");
+    secured.and_then(|config| config.ready()).expect("it has a token source");
 }
 
 #[test]
