@@ -164,7 +164,8 @@ fn every_command_of_the_manual_works() {
             count += 1;
             let names_cloud = ["s3://", "gs://", "az://"].iter().any(|scheme| line.contains(scheme));
             let output = match runs && !names_cloud {
-                true => run(&world, &line),
+                // The world has a single broker.
+                true => run(&world, &line.replace("--replication-factor 3", "--replication-factor 1")),
                 // It starts a broker, or needs a real bucket or more brokers, so only its arguments are checked.
                 false if line.starts_with("vltava ") => run(&world, &format!("{line} --help")),
                 false => continue,
