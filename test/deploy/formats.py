@@ -117,7 +117,8 @@ def check_monitor(endpoint, values, container):
     assert endpoint.get("authorization", {}).get("credentials") == values.get("passwordSecret")
     # The Prometheus Operator labels a target with the container that declares its port.
     assert endpoint["port"] in [port["name"] for port in container["ports"]]
-    alert = next(rule for rule in load("docs/monitoring.md") if rule["alert"] == "BrokerDown")
+    (group,) = load("docs/monitoring.md")["groups"]
+    alert = next(rule for rule in group["rules"] if rule["alert"] == "BrokerDown")
     assert f'up{{container="{container["name"]}"}} == 0' in alert["expr"]
 
 
