@@ -130,6 +130,7 @@ storage:
   initialSize: ""
   className: ""
   # The image that expands the claims. Defaults to registry.k8s.io/kubectl in the cluster's minor version.
+  # Its role covers only those claims.
   kubectlImage: ""
 
 # A memory limit becomes the memory budget (docs/production.md). Without one, the budget is half of the Kubernetes node.

@@ -2,6 +2,7 @@
 //!
 //! The leader reads them back. A follower that deletes its segments at about the same time only lists their sizes, because one intact
 //! copy is enough for a repair. One that has been away reads them back too, because the leader's copy may be long gone.
+//! These reads do not count against the broker's download rate.
 
 use crate::Result;
 use crate::audit::{Depth, Finding, Objects};

@@ -10,6 +10,7 @@ use crate::{Broker, GroupProtocol, Image, Record, Refused};
 use types::Text;
 
 /// The level of a cluster whose first Vltava broker registers: it is new or was Kafka's, so there is no release to roll back to.
+/// It is the lower of that broker's level and this controller's.
 pub(super) fn initial_level(image: &Image, settings: &Settings, first: &Broker) -> Option<i16> {
     let is_first = first.is_vltava() && !image.has_run_vltava();
     is_first.then(|| first.supported_level().min(local_level(settings)))
