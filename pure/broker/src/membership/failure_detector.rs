@@ -15,7 +15,7 @@ use crate::interface::rpc::{Address, Rpc, RpcChannel, RpcError};
 use crate::interface::security::PeerListener;
 use crate::interface::{Level, LogFields};
 use crate::membership::{Event, Membership};
-use metadata::condition::{self, Condition, Policy};
+use metadata::condition::{Condition, Policy};
 use metadata::upgrade;
 use types::NodeId;
 use wire::ApiVersionsRequest;
@@ -72,14 +72,14 @@ impl Membership {
     /// Perhaps this node is cut off, and the others are not. So it deposes a silent controller only if another broker responds.
     fn confirm_silence(&mut self, context: &mut Context, holder: NodeId, silent_ms: u64) {
         let (image, settings, me) = (&context.image, &context.settings.values, context.node.id);
-        let is_chosen = settings.is_set("zookeeper.session.timeout.ms") && !settings.has(setting!(condition::TIMEOUT));
         types::mark!("heartbeats-show-longer-silence", self.staleness.unanswered_ms(context.now.at) > silent_ms);
         let (policy, silent_ms) = (Policy::of(settings), silent_ms.max(self.staleness.unanswered_ms(context.now.at)));
-        // A controller that reaches only ZooKeeper must go well before it fences all others, also without demotions.
+        // A controller that reaches only ZooKeeper must go well before it fences all others, also without demotions
+        // and whatever `zookeeper.session.timeout.ms` is: its session stays alive.
         let latest_ms = context.settings.unsigned(setting!("broker.session.timeout.ms")) / 3;
         let tolerated_ms = if policy.is_enabled { policy.timeout_ms.min(latest_ms) } else { latest_ms };
         let is_overdue = image.require(upgrade::CONDITIONS).is_ok() && silent_ms >= tolerated_ms;
-        let may_depose = is_overdue && !is_chosen && !image.lags(me) && self.image_known;
+        let may_depose = is_overdue && !image.lags(me) && self.image_known;
         types::mark!("controller-deposed-by-session-timeout", may_depose && tolerated_ms == latest_ms);
         let others = image.brokers().filter(|broker| ![me, holder].contains(&broker.id));
         let witness = others.min_by_key(|broker| image.condition(broker.id) != Condition::Sound);

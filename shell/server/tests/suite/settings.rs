@@ -279,6 +279,15 @@ fn kafka_only_settings_produce_one_warning() {
     assert!(Given::new().set("port=9092").problems().contains("unknown setting port"));
 }
 
+/// The broker decides when to depose a silent controller without it.
+#[test]
+fn the_zookeeper_session_timeout_is_only_the_clients() {
+    let text = "zookeeper.connect=one:2181\nzookeeper.session.timeout.ms=6000\n";
+    let config = Given::new().file("session", text).read();
+    assert_eq!(config.zookeeper.as_ref().map(|it| it.session_timeout.as_millis()), Some(6000));
+    assert!(!config.settings.is_set("zookeeper.session.timeout.ms"));
+}
+
 /// A configured authorizer never results in an unprotected broker.
 #[test]
 fn an_authorizer_is_the_standard_one_or_none() {
