@@ -66,7 +66,7 @@ pub(crate) enum RpcChannel {
     Heartbeat,
     /// This broker's own requests to the controller.
     Controller,
-    /// Registration as a controller, on which older releases close the connection.
+    /// Registration as a controller.
     ControllerRegistration,
     /// Client requests that are forwarded to the controller.
     Forward,

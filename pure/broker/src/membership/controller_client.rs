@@ -554,7 +554,7 @@ fn altered(response: AlterPartitionResponse) -> Outcome {
     Outcome::Controller(Reply::AlterPartition(Ok(parts.collect())))
 }
 
-/// The full specification of a topic: Kafka's controller and older releases treat an internal topic like any other.
+/// The full specification of a topic: Kafka's controller treats an internal topic like any other.
 fn creatable(image: &Image, topic: NewTopic) -> Result<CreatableTopic, Refused> {
     upgrade::check_topic(image, &topic.name)?;
     // The request cannot ask the controller to leave out fenced brokers.

@@ -8,13 +8,12 @@ use crate::membership::Membership;
 use crate::membership::auto_join::is_broker_only;
 use metadata::controller::Command;
 use metadata::register_controller_record::{ControllerEndpoint, ControllerFeature};
-use metadata::{Broker, Endpoint, Image, RegisterControllerRecord, upgrade};
-use types::{ErrorCode, Instant, NodeId, Uuid};
+use metadata::{Endpoint, RegisterControllerRecord};
+use types::{ErrorCode, Instant, Uuid};
 use wire::ControllerRegistrationRequest;
 use wire::controller_registration_request::{Feature, Listener};
 
 const TIMEOUT_MS: u64 = 5_000;
-/// An older Vltava release closes the connection, and logs each attempt.
 const BACKOFF_MS: u64 = 10_000;
 
 #[derive(Default)]
@@ -29,8 +28,9 @@ impl Membership {
         let (id, now) = (context.node.id, context.now.at);
         let is_due = self.controller_registration.not_before.is_none_or(|at| at <= now);
         let is_controller = !is_broker_only(context) && self.quorum().is_some();
+        let is_supported = context.image.supports_controller_registration();
         let endpoint = context.node.controller_endpoint.clone();
-        let Some(endpoint) = endpoint.filter(|_| is_due && is_controller && may_register(&context.image, id)) else {
+        let Some(endpoint) = endpoint.filter(|_| is_due && is_controller && is_supported) else {
             return;
         };
         let incarnation =
@@ -62,12 +62,6 @@ impl Membership {
             },
         );
     }
-}
-
-/// Older releases do not serve the request. Before the upgrade is finalized, a node only replaces Kafka's registration.
-fn may_register(image: &Image, id: NodeId) -> bool {
-    let replaces_kafka = || image.is_kafka_controller(id) && !image.brokers().any(Broker::is_early_release);
-    image.supports_controller_registration() && (image.finalized_level() > upgrade::SECOND_RELEASE || replaces_kafka())
 }
 
 fn record(context: &Context, incarnation_id: Uuid, endpoint: Endpoint) -> RegisterControllerRecord {

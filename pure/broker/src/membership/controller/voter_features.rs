@@ -1,7 +1,7 @@
 //! Checks controller-only voters before feature levels change.
 //!
-//! Kafka checks their controller registrations. Older Vltava releases send none, so a registration may be missing, or stale
-//! after a rollback. The active controller therefore sends each an ApiVersions request.
+//! Kafka checks their controller registrations. At a low `vltava.version` or `metadata.version`, a registration may be missing,
+//! or stale after a rollback. The active controller therefore sends each an ApiVersions request.
 
 use crate::context::Context;
 use crate::interface::operation::{Outcome, ReplyTo};
