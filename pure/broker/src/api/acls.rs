@@ -95,10 +95,7 @@ pub(crate) fn start_create(shard: &mut Shard, request: Request, body: CreateAcls
     Step::one(ShardOp::controller(Command::CreateAcls { acls }), move |shard, outcome| {
         let mut results = match outcome {
             Outcome::Controller(Reply::CreateAcls(results)) => results.into_iter(),
-            other => {
-                let (code, message) = other.into_failure();
-                vec![Err(Refused::new(code, message)); checked.len()].into_iter()
-            }
+            other => vec![Err(other.into_refused()); checked.len()].into_iter(),
         };
         let result = |checked: Result<Acl, Refused>| match checked {
             Ok(_) => results.next().unwrap_or(Ok(())),
@@ -149,10 +146,7 @@ pub(crate) fn start_delete(shard: &mut Shard, request: Request, body: DeleteAcls
     Step::one(ShardOp::controller(Command::DeleteAcls { filters }), move |shard, outcome| {
         let results = match outcome {
             Outcome::Controller(Reply::DeleteAcls(results)) => results,
-            other => {
-                let (code, message) = other.into_failure();
-                vec![Err(Refused::new(code, message)); count]
-            }
+            other => vec![Err(other.into_refused()); count],
         };
         deleted(shard, &request, results)
     })

@@ -15,11 +15,7 @@ use wire::{AlterMaintenanceRequest, AlterMaintenanceResponse};
 const DURATION_DAYS_MAX: u64 = 30;
 
 pub(crate) fn start(shard: &mut Shard, request: Request, body: AlterMaintenanceRequest) -> Step {
-    let caller = Caller::of(shard, &request);
-    let allowed = match caller.runs(shard, Operation::ClusterAction) {
-        true => Ok(()),
-        false => caller.may_on_cluster(shard, Operation::Alter),
-    };
+    let allowed = Caller::of(shard, &request).may_on_cluster_or(shard, Operation::Alter, Operation::ClusterAction);
     Step::one(operation(shard, &body).where_allowed(allowed), move |shard, outcome| {
         let mut response = AlterMaintenanceResponse::default();
         match outcome {

@@ -216,6 +216,16 @@ impl Caller {
         self.sees(shard, operation, ResourceType::Cluster, &Text::from_static(CLUSTER))
     }
 
+    /// As `may_on_cluster`, unless the caller has the `substitute` permission.
+    pub fn may_on_cluster_or(
+        &self,
+        shard: &Shard,
+        operation: Operation,
+        substitute: Operation,
+    ) -> Result<(), ErrorCode> {
+        if self.runs(shard, substitute) { Ok(()) } else { self.may_on_cluster(shard, operation) }
+    }
+
     /// Authorizes an operation on a resource's configs.
     pub fn may_with_configs(&self, shard: &Shard, operation: Operation, of: &Resource) -> Result<(), ErrorCode> {
         match of.kind {

@@ -120,10 +120,7 @@ pub(crate) fn start_alter(shard: &mut Shard, request: Request, body: AlterClient
     Step::one(alter, move |shard, outcome| {
         let results = match outcome {
             Outcome::Controller(Reply::AlterQuotas(results)) => results,
-            other => {
-                let (code, message) = other.into_failure();
-                vec![Err(Refused::new(code, message)); entities.len()]
-            }
+            other => vec![Err(other.into_refused()); entities.len()],
         };
         altered(shard, &request, entities, results)
     })

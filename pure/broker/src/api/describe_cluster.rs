@@ -7,7 +7,7 @@ use super::authorization::Caller;
 use super::{Request, Shard, Step, reached};
 use crate::api::endpoints::Reachable;
 use ::metadata::acl::Operation;
-use ::metadata::{Broker, MetadataVersion, RegisterControllerRecord};
+use ::metadata::{MetadataVersion, RegisterControllerRecord};
 use types::{ErrorCode, Text};
 use wire::describe_cluster_response::DescribeClusterBroker;
 use wire::{DescribeClusterRequest, DescribeClusterResponse};
@@ -20,22 +20,16 @@ pub(crate) fn start(shard: &mut Shard, request: Request, body: DescribeClusterRe
         return request.reply(&describe_controllers(shard, &request, &body));
     }
     if request.version >= 1 && body.endpoint_type != BROKERS {
-        let (error_code, message) = match body.endpoint_type {
-            CONTROLLERS => (
+        return request.reply(&match body.endpoint_type {
+            CONTROLLERS => failure(
                 ErrorCode::MISMATCHED_ENDPOINT_TYPE,
                 "the request is for endpoint type CONTROLLER, but this is a BROKER endpoint",
             ),
-            _ => (
+            _ => failure(
                 ErrorCode::UNSUPPORTED_ENDPOINT_TYPE,
                 "unsupported endpoint type: expected 1 (brokers) or 2 (controllers)",
             ),
-        };
-        let response = DescribeClusterResponse {
-            error_code,
-            error_message: Some(Text::from_static(message)),
-            ..Default::default()
-        };
-        return request.reply(&response);
+        });
     }
     let broker = |broker: Reachable| reached!(broker, DescribeClusterBroker { broker_id });
     let reachable = shard.reachable_brokers(request.slot.connection);
@@ -45,7 +39,9 @@ pub(crate) fn start(shard: &mut Shard, request: Request, body: DescribeClusterRe
         let fenced =
             shard.context.image.brokers().filter(|known| !brokers.iter().any(|listed| listed.broker_id == known.id.0));
         let connection = request.slot.connection;
-        let fenced = fenced.filter_map(|known| Some(fenced_broker(known, shard.reached_by(connection, known)?)));
+        let fenced = fenced.filter_map(|known| {
+            Some(DescribeClusterBroker { is_fenced: known.fenced, ..broker(shard.reached_by(connection, known)?) })
+        });
         let fenced: Vec<DescribeClusterBroker> = fenced.collect();
         brokers.extend(fenced);
     }
@@ -62,11 +58,6 @@ pub(crate) fn start(shard: &mut Shard, request: Request, body: DescribeClusterRe
 /// The registered controllers, from which an admin client with `bootstrap.controllers` picks the nodes to send requests to.
 fn describe_controllers(shard: &Shard, request: &Request, body: &DescribeClusterRequest) -> DescribeClusterResponse {
     let image = &shard.context.image;
-    let failure = |error_code, message| DescribeClusterResponse {
-        error_code,
-        error_message: Some(Text::from_static(message)),
-        ..Default::default()
-    };
     if let Err(code) = Caller::of(shard, request).may_on_cluster(shard, Operation::Alter) {
         return failure(code, "describing the controllers requires the Alter operation on the cluster");
     }
@@ -98,15 +89,13 @@ fn describe_controllers(shard: &Shard, request: &Request, body: &DescribeCluster
     }
 }
 
+fn failure(error_code: ErrorCode, message: &'static str) -> DescribeClusterResponse {
+    DescribeClusterResponse { error_code, error_message: Some(Text::from_static(message)), ..Default::default() }
+}
+
 fn authorized_operations(shard: &Shard, request: &Request, body: &DescribeClusterRequest) -> i32 {
     match body.include_cluster_authorized_operations {
         true => Caller::of(shard, request).operations_on_cluster(shard),
         false => i32::MIN,
     }
-}
-
-/// A broker that is not serving, at its registered endpoint.
-fn fenced_broker(broker: &Broker, reachable: Reachable) -> DescribeClusterBroker {
-    let known = reached!(reachable, DescribeClusterBroker { broker_id });
-    DescribeClusterBroker { is_fenced: broker.fenced, ..known }
 }

@@ -9,13 +9,8 @@ use types::NodeId;
 use wire::{DescribeDiagnosticsRequest, DescribeDiagnosticsResponse};
 
 pub(crate) fn start(shard: &mut Shard, request: Request, body: DescribeDiagnosticsRequest) -> Step {
-    let caller = Caller::of(shard, &request);
     // The log names principals, addresses, topics and groups, whatever their ACLs.
-    let allowed = if caller.runs(shard, Operation::ClusterAction) {
-        Ok(())
-    } else {
-        caller.may_on_cluster(shard, Operation::Alter)
-    };
+    let allowed = Caller::of(shard, &request).may_on_cluster_or(shard, Operation::Alter, Operation::ClusterAction);
     let node = if body.node_id < 0 { shard.context.node.id } else { NodeId(body.node_id) };
     Step::one(ShardOp::Diagnose { node }.where_allowed(allowed), move |shard, outcome| {
         let response = match outcome {

@@ -52,8 +52,11 @@ pub(crate) fn start(shard: &mut Shard, request: Request, body: DescribeTopicPart
             let is_valid = validate_topic(&name).is_ok();
             let code =
                 if is_valid { ErrorCode::UNKNOWN_TOPIC_OR_PARTITION } else { ErrorCode::INVALID_TOPIC_EXCEPTION };
-            let operations = caller.operations(shard, ResourceType::Topic, &name);
-            response.topics.push(unknown(name, code, operations));
+            response.topics.push(DescribeTopicPartitionsResponseTopic {
+                is_internal: is_internal(&name),
+                topic_authorized_operations: caller.operations(shard, ResourceType::Topic, &name),
+                ..refused(name, code)
+            });
             continue;
         };
         let seen = Seen { image: &shard.context.image, unreachable: &unreachable };
@@ -87,16 +90,6 @@ fn refused(name: Text, error_code: ErrorCode) -> DescribeTopicPartitionsResponse
         error_code,
         name: Some(name),
         topic_authorized_operations: i32::MIN,
-        ..Default::default()
-    }
-}
-
-fn unknown(name: Text, error_code: ErrorCode, operations: i32) -> DescribeTopicPartitionsResponseTopic {
-    DescribeTopicPartitionsResponseTopic {
-        error_code,
-        is_internal: is_internal(&name),
-        name: Some(name),
-        topic_authorized_operations: operations,
         ..Default::default()
     }
 }

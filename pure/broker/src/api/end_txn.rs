@@ -13,16 +13,8 @@ use wire::{EndTxnRequest, EndTxnResponse};
 
 pub(crate) fn start(shard: &mut Shard, request: Request, body: EndTxnRequest) -> Step {
     let id = body.transactional_id;
-    if let Err(error_code) =
-        Caller::of(shard, &request).may(shard, Operation::Write, ResourceType::TransactionalId, &id)
-    {
-        shard.context.metrics.error(request.key, error_code);
-        return request.reply(&EndTxnResponse {
-            error_code,
-            producer_id: -1,
-            producer_epoch: -1,
-            ..Default::default()
-        });
+    if let Err(code) = Caller::of(shard, &request).may(shard, Operation::Write, ResourceType::TransactionalId, &id) {
+        return refuse(shard, &request, code);
     }
     let end = End {
         id: id.detached(),
@@ -31,23 +23,19 @@ pub(crate) fn start(shard: &mut Shard, request: Request, body: EndTxnRequest) ->
         bumps_epoch: request.version >= 5,
         fresh: None,
     };
-    coordinate(shard, &id, Command::End(end), move |shard, reply| {
-        let result = match reply {
-            Ok(Reply::End(result)) => result,
-            Ok(_) => Err(ErrorCode::UNKNOWN_SERVER_ERROR),
-            Err(code) => Err(code),
-        };
-        match result {
-            Ok(producer) => request.reply(&EndTxnResponse {
-                producer_id: producer.id.0,
-                producer_epoch: producer.epoch.0,
-                ..Default::default()
-            }),
-            Err(code) => {
-                let error_code = as_known(&request, 2, code);
-                shard.context.metrics.error(request.key, error_code);
-                request.reply(&EndTxnResponse { error_code, producer_id: -1, producer_epoch: -1, ..Default::default() })
-            }
-        }
+    coordinate(shard, &id, Command::End(end), move |shard, reply| match reply {
+        Ok(Reply::End(Ok(producer))) => request.reply(&EndTxnResponse {
+            producer_id: producer.id.0,
+            producer_epoch: producer.epoch.0,
+            ..Default::default()
+        }),
+        Ok(Reply::End(Err(code))) | Err(code) => refuse(shard, &request, code),
+        Ok(_) => refuse(shard, &request, ErrorCode::UNKNOWN_SERVER_ERROR),
     })
+}
+
+fn refuse(shard: &mut Shard, request: &Request, code: ErrorCode) -> Step {
+    let error_code = as_known(request, 2, code);
+    shard.context.metrics.error(request.key, error_code);
+    request.reply(&EndTxnResponse { error_code, producer_id: -1, producer_epoch: -1, ..Default::default() })
 }

@@ -36,13 +36,10 @@ pub(crate) fn start(shard: &mut Shard, request: Request, body: InitProducerIdReq
             None => format!("a client at {}", host.trim_start_matches('/')),
         }),
     };
-    coordinate(shard, &id, Command::Init(init), move |shard, reply| {
-        let result = match reply {
-            Ok(Reply::Init(result)) => result,
-            Ok(_) => Err(ErrorCode::UNKNOWN_SERVER_ERROR),
-            Err(code) => Err(code),
-        };
-        respond(shard, &request, result)
+    coordinate(shard, &id, Command::Init(init), move |shard, reply| match reply {
+        Ok(Reply::Init(result)) => respond(shard, &request, result),
+        Ok(_) => respond(shard, &request, Err(ErrorCode::UNKNOWN_SERVER_ERROR)),
+        Err(code) => respond(shard, &request, Err(code)),
     })
 }
 

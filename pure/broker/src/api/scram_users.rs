@@ -73,10 +73,9 @@ pub(crate) fn start_alter(shard: &mut Shard, request: Request, body: AlterUserSc
                 results
             }
             other => {
-                let (code, message) = other.into_failure();
                 let named = body.deletions.into_iter().map(|gone| gone.name);
                 let named = named.chain(body.upsertions.into_iter().map(|new| new.name));
-                named.map(|user| (user, Err(Refused::new(code, message.clone())))).collect()
+                other.refuse_all(named.collect())
             }
         };
         altered(shard, &request, results)

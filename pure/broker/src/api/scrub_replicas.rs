@@ -9,12 +9,7 @@ use wire::scrub_replicas_response::{ScrubbedPartitionResult, ScrubbedTopicResult
 use wire::{ScrubReplicasRequest, ScrubReplicasResponse};
 
 pub(crate) fn start(shard: &mut Shard, request: Request, body: ScrubReplicasRequest) -> Step {
-    let caller = Caller::of(shard, &request);
-    let allowed = if caller.runs(shard, Operation::ClusterAction) {
-        Ok(())
-    } else {
-        caller.may_on_cluster(shard, Operation::Alter)
-    };
+    let allowed = Caller::of(shard, &request).may_on_cluster_or(shard, Operation::Alter, Operation::ClusterAction);
     let scrub = ScrubRequest {
         max_age_ms: u64::try_from(body.max_age_ms).unwrap_or(0),
         from: Offset(body.start_offset.max(0)),

@@ -22,11 +22,7 @@ const COMMIT_MS: u64 = 9_000;
 
 pub(crate) fn start(shard: &mut Shard, request: Request, body: WriteTxnMarkersRequest) -> Step {
     let by = shard.context.now.at.plus_ms(COMMIT_MS);
-    let caller = Caller::of(shard, &request);
-    let allowed = match caller.runs(shard, Operation::Alter) {
-        true => Ok(()),
-        false => caller.may_on_cluster(shard, Operation::ClusterAction),
-    };
+    let allowed = Caller::of(shard, &request).may_on_cluster_or(shard, Operation::ClusterAction, Operation::Alter);
     let allowed = allowed.and_then(|()| shard.context.image.require(TRANSACTIONS).map_err(|gated| gated.code));
     let mut shard_ops = Vec::new();
     for entry in &body.markers {

@@ -490,10 +490,16 @@ impl Outcome {
         (code, (!message.is_empty()).then(|| Text::from(message)))
     }
 
+    /// As `into_failure`, as one value.
+    pub(crate) fn into_refused(self) -> Refused {
+        let (code, message) = self.into_failure();
+        Refused::new(code, message)
+    }
+
     /// As `into_failure`, for an operation on several items: fails each of them.
     pub(crate) fn refuse_all<K, T>(self, items: Vec<K>) -> Vec<(K, Result<T, Refused>)> {
-        let (code, message) = self.into_failure();
-        items.into_iter().map(|item| (item, Err(Refused::new(code, message.clone())))).collect()
+        let refused = self.into_refused();
+        items.into_iter().map(|item| (item, Err(refused.clone()))).collect()
     }
 }
 

@@ -104,10 +104,7 @@ impl Shard {
                 Outcome::Controller(Reply::CreateTopics(topics)) => {
                     topics.into_iter().try_for_each(|(_, created)| created.map(drop))
                 }
-                other => {
-                    let (code, message) = other.into_failure();
-                    Err(Refused::new(code, message))
-                }
+                other => Err(other.into_refused()),
             };
             shard.dead_letters_done(id, result);
         });

@@ -95,10 +95,7 @@ impl Applying {
         Step::all(self.shard_ops, move |shard, outcomes| {
             let result = |outcome| match outcome {
                 Outcome::Changed | Outcome::Refused { code: ErrorCode::NONE, .. } => Ok(()),
-                other => {
-                    let (code, message) = other.into_failure();
-                    Err(Refused::new(code, message))
-                }
+                other => Err(other.into_refused()),
             };
             then(shard, self.partitions.into_iter().zip(outcomes.into_iter().map(result)).collect())
         })

@@ -75,10 +75,7 @@ pub(in crate::api) fn resume(shard: &mut Shard, member: &Member, update: &Sessio
 pub(super) fn reply(outcome: Outcome) -> Result<Reply, Refused> {
     match outcome {
         Outcome::Share(reply) => Ok(*reply),
-        other => {
-            let (code, message) = other.into_failure();
-            Err(Refused::new(code, message))
-        }
+        other => Err(other.into_refused()),
     }
 }
 
