@@ -32,16 +32,12 @@ impl Template {
     /// The template of an existing batch. A batch built from it differs only in its records.
     #[must_use]
     pub fn of(header: &Header, codec: Codec) -> Template {
-        let append_time = match header.attributes.timestamp_type() {
-            TimestampType::CreateTime => None,
-            TimestampType::LogAppendTime => Some(header.max_timestamp),
-        };
         Template {
             base_offset: header.base_offset,
             leader_epoch: header.leader_epoch,
             codec,
             level: codec.default_level(),
-            append_time,
+            append_time: header.append_time(),
             delete_horizon: header.delete_horizon(),
             producer_id: header.producer_id,
             producer_epoch: header.producer_epoch,
@@ -69,9 +65,7 @@ pub fn with_producer(
     epoch: ProducerEpoch,
     base_sequence: Sequence,
 ) -> Result<Bytes, Invalid> {
-    let mut header = Header::parse(batch)?;
-    let needed = header.size_bytes();
-    let body = batch.get(HEADER_BYTES..needed).ok_or(Invalid::Truncated { needed, found: batch.len() })?;
+    let (mut header, body) = Header::split(batch)?;
     header.producer_id = id;
     header.producer_epoch = epoch;
     header.base_sequence = base_sequence;

@@ -183,6 +183,15 @@ impl Header {
         Ok(header)
     }
 
+    /// Parses the header of a complete batch, and also returns its encoded records.
+    #[inline]
+    pub(crate) fn split(batch: &[u8]) -> Result<(Header, &[u8]), Invalid> {
+        let header = Header::parse(batch)?;
+        let needed = header.size_bytes();
+        let body = batch.get(HEADER_BYTES..needed).ok_or(Invalid::Truncated { needed, found: batch.len() })?;
+        Ok((header, body))
+    }
+
     #[deprecated(note = "renamed to `parse_lenient`")]
     pub fn glance(bytes: &[u8]) -> Result<Header, Invalid> {
         Self::parse_lenient(bytes)
@@ -244,7 +253,10 @@ impl Header {
         let size = HEADER_BYTES - LENGTH_PREFIX_BYTES + body.len();
         self.batch_length = i32::try_from(size).expect("a batch is kept below 2 GiB while it is built");
         let mut head = self.encode();
-        self.crc = crc32c_of_two(&head[CRC_FROM..], body);
+        let mut crc = Crc32c::default();
+        crc.update(&head[CRC_FROM..]);
+        crc.update(body);
+        self.crc = crc.finish();
         put(&mut head, at::CRC, self.crc.to_be_bytes());
         head
     }
@@ -275,6 +287,12 @@ impl Header {
     #[must_use]
     pub fn has_producer(&self) -> bool {
         self.producer_id > ProducerId::NONE
+    }
+
+    /// The timestamp of all records, with `LogAppendTime`.
+    #[inline]
+    pub(crate) fn append_time(&self) -> Option<Timestamp> {
+        (self.attributes.timestamp_type() == TimestampType::LogAppendTime).then_some(self.max_timestamp)
     }
 
     /// The time from which the batch's tombstones may be removed, if it is set.
@@ -363,21 +381,14 @@ impl Crc32 {
     }
 }
 
-/// CRC-32C of two pieces that follow each other, without joining them.
-pub(crate) fn crc32c_of_two(first: &[u8], second: &[u8]) -> u32 {
-    let mut crc = Crc32c::default();
-    crc.update(first);
-    crc.update(second);
-    crc.finish()
-}
-
 /// Whether the checksum of one complete batch is correct. False for input that is shorter than a header.
 #[must_use]
 pub fn crc_matches(batch: &[u8]) -> bool {
     check_crc(batch).is_ok()
 }
 
-pub(crate) fn check_crc(batch: &[u8]) -> Result<(), Invalid> {
+/// As [`crc_matches`], with the reason.
+pub fn check_crc(batch: &[u8]) -> Result<(), Invalid> {
     let head = batch.first_chunk::<HEADER_BYTES>().ok_or_else(|| short_header(batch))?;
     let stored = u32::from_be_bytes(field(head, at::CRC));
     let computed = crc32c(&batch[CRC_FROM..]);

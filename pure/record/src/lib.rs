@@ -44,7 +44,9 @@ pub use control::{ControlType, EndTransaction};
 pub use copy::{copied_header, copied_producer, header_with_producer, is_copied_producer};
 pub use decompress::release_buffers;
 pub use error::{Invalid, Rejected};
-pub use header::{Attributes, Codec, Crc32, Crc32c, HEADER_BYTES, Header, TimestampType, crc_matches, crc32c};
+pub use header::{
+    Attributes, Codec, Crc32, Crc32c, HEADER_BYTES, Header, TimestampType, check_crc, crc_matches, crc32c,
+};
 pub use record::{Headers, Record};
 pub use records::{Records, records, shared_records};
 pub use scan::{first_at, plain_bytes};

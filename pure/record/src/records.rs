@@ -3,27 +3,22 @@
 use crate::decompress::Decompressor;
 use crate::record::{Fields, Frame, abridged_fields, fields, frame};
 use crate::varint::Cursor;
-use crate::{Codec, HEADER_BYTES, Header, Invalid, Record, TimestampType, codec};
+use crate::{Codec, HEADER_BYTES, Header, Invalid, Record, codec};
 use bytes::Bytes;
 use types::{Offset, Timestamp};
 
 /// Returns a reader for the records of one complete batch. It decompresses on demand, and at most `limit_bytes`.
 pub fn records(batch: &[u8], limit_bytes: usize) -> Result<Records<'_>, Invalid> {
-    let header = Header::parse(batch)?;
-    let needed = header.size_bytes();
-    let body = batch.get(HEADER_BYTES..needed).ok_or(Invalid::Truncated { needed, found: batch.len() })?;
+    let (header, body) = Header::split(batch)?;
     Records::new(&header, body, limit_bytes)
 }
 
 /// Like [`records`], but the reader owns its data. Also returns the buffer, decompressed if necessary, that keys and
 /// values are slices of.
 pub fn shared_records(batch: &Bytes, limit_bytes: usize) -> Result<(Bytes, Records<'static>), Invalid> {
-    let header = Header::parse(batch)?;
-    let needed = header.size_bytes();
-    let found = batch.len();
-    let body = batch.get(HEADER_BYTES..needed).ok_or(Invalid::Truncated { needed, found })?;
+    let (header, body) = Header::split(batch)?;
     let body = match header.attributes.codec()? {
-        Codec::None => batch.slice(HEADER_BYTES..needed),
+        Codec::None => batch.slice(HEADER_BYTES..HEADER_BYTES + body.len()),
         codec => Bytes::from(codec::decompress(codec, body, limit_bytes)?),
     };
     Ok((body.clone(), Records::from(&header, Source::Shared { body, position: 0 })))
@@ -54,17 +49,13 @@ impl<'a> Records<'a> {
     }
 
     fn from(header: &Header, source: Source<'a>) -> Records<'a> {
-        let append_time = match header.attributes.timestamp_type() {
-            TimestampType::CreateTime => None,
-            TimestampType::LogAppendTime => Some(header.max_timestamp),
-        };
         Records {
             source,
             base_offset: header.base_offset,
             last_offset_delta: header.last_offset_delta,
             next_delta: 0,
             base_timestamp: header.base_timestamp,
-            append_time,
+            append_time: header.append_time(),
             index: 0,
             count: header.record_count,
         }

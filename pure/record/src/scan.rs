@@ -4,7 +4,7 @@
 use crate::decompress::Decompressor;
 use crate::record::{Frame, fields, frame};
 use crate::varint::Cursor;
-use crate::{HEADER_BYTES, Header, Invalid, TimestampType};
+use crate::{Header, Invalid};
 use std::ops::ControlFlow;
 use types::{Offset, Timestamp};
 
@@ -84,10 +84,8 @@ struct Order {
 
 impl Order {
     fn of(header: &Header) -> Order {
-        let append_time =
-            (header.attributes.timestamp_type() == TimestampType::LogAppendTime).then_some(header.max_timestamp);
         let (last_delta, base_timestamp) = (header.last_offset_delta, header.base_timestamp);
-        Order { index: 0, next_delta: 0, last_delta, base_timestamp, append_time }
+        Order { index: 0, next_delta: 0, last_delta, base_timestamp, append_time: header.append_time() }
     }
 
     fn bad(&self) -> Invalid {
@@ -187,7 +185,7 @@ impl Crossing<'_, '_> {
 
 /// The first record from `start` on whose timestamp is `timestamp` or later, in one whole batch.
 pub fn first_at(batch: &[u8], timestamp: Timestamp, start: Offset) -> Result<Option<(Offset, Timestamp)>, Invalid> {
-    let (header, body) = split(batch)?;
+    let (header, body) = Header::split(batch)?;
     let mut found = None;
     scan(&header, body, |record| {
         let offset = header.base_offset.plus(i64::from(record.offset_delta));
@@ -202,13 +200,6 @@ pub fn first_at(batch: &[u8], timestamp: Timestamp, start: Offset) -> Result<Opt
 
 /// Scans every record of one complete batch, and returns their uncompressed size.
 pub fn plain_bytes(batch: &[u8]) -> Result<u64, Invalid> {
-    let (header, body) = split(batch)?;
+    let (header, body) = Header::split(batch)?;
     scan(&header, body, |_| ControlFlow::Continue(()))
-}
-
-fn split(batch: &[u8]) -> Result<(Header, &[u8]), Invalid> {
-    let header = Header::parse(batch)?;
-    let needed = header.size_bytes();
-    let body = batch.get(HEADER_BYTES..needed).ok_or(Invalid::Truncated { needed, found: batch.len() })?;
-    Ok((header, body))
 }

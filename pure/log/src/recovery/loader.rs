@@ -288,12 +288,7 @@ impl<'a, D: Disk> Loader<'a, D> {
         if self.recovery.trust == Trust::Stopped {
             return Ok(Ok(()));
         }
-        let bytes = read_batch(file, found.position, header)?;
-        if record::crc_matches(&bytes) {
-            return Ok(Ok(()));
-        }
-        let computed = record::crc32c(bytes.get(21..).unwrap_or_default());
-        Ok(Err(Invalid::BadCrc { stored: header.crc, computed }))
+        Ok(record::check_crc(&read_batch(file, found.position, header)?))
     }
 
     /// Whether the rest of the file is unused space from Kafka's `preallocate=true`.

@@ -57,10 +57,7 @@ impl<'a, F: DiskFile> BatchReader<'a, F> {
         self.at += u32::try_from(bytes).expect("a batch within a segment is below 2 GiB");
         let start = (position - self.from) as usize;
         let batch = &self.buffer[start..start + bytes];
-        if !record::crc_matches(batch) {
-            let computed = record::crc32c(&batch[21..]);
-            return Err(bad(Invalid::BadCrc { stored: header.crc, computed }));
-        }
+        record::check_crc(batch).map_err(bad)?;
         Ok(Some((header, batch)))
     }
 
