@@ -293,7 +293,7 @@ impl<D: Disk> CleanJob<D> {
         let Some((header, batch)) = reader.next().map_err(|stop| stop.into_error(path))? else { return Ok(None) };
         let checked = order::check_offsets(&header, left.clone()).and_then(|()| self.epochs.check(&header));
         let checked = checked.and_then(|()| digest.extend_to(source.digest, position, &header));
-        checked.map_err(|why| Error::Corrupt { path: path(), position: position.into(), why })?;
+        checked.map_err(|why| self.partition_dir().corrupt(source.base, position, why))?;
         left.start = header.next_offset();
         Ok(Some((header, batch)))
     }

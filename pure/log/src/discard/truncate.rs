@@ -25,9 +25,7 @@ impl<D: Disk> Log<D> {
         }
         let keep = self.segment_of(end.plus(-1)) + 1;
         if self.segments[keep - 1].damage.is_some() {
-            let why = "the log cannot be truncated to a damaged segment".to_owned();
-            let path = log_path(Self::partition_dir(&self.disk, &self.identity), self.segments[keep - 1].base);
-            return Err(Error::Corrupt { path, position: 0, why });
+            return Err(self.corrupt(keep - 1, 0, "the log cannot be truncated to a damaged segment".to_owned()));
         }
         // A damaged header would move the cut.
         if end > first {

@@ -105,10 +105,7 @@ impl<D: Disk> Log<D> {
                 Ok(_) => return Ok(()),
                 // The size limit of the read may cut off any batch but the first.
                 Err(Stop::Bad { position, why: Invalid::Truncated { .. } }) if position > start => return Ok(()),
-                Err(stop) => {
-                    let base = self.segments[self.segment_of(from)].base;
-                    return Err(stop.into_error(|| log_path(Self::partition_dir(&self.disk, &self.identity), base)));
-                }
+                Err(stop) => return Err(stop.into_error(|| self.describe_segment(from))),
             }
         }
     }
@@ -128,13 +125,12 @@ impl<D: Disk> Log<D> {
     /// Verifies that the segment of `offset` has not shrunk. Whole batches that it has lost would pass for a gap.
     pub fn check_length(&mut self, offset: Offset) -> Result<(), Error> {
         let at = self.segment_of(offset);
-        let (base, bytes) = (self.segments[at].base, self.segments[at].bytes);
+        let bytes = self.segments[at].bytes;
         let length = if bytes == 0 || self.is_remote(offset) { bytes.into() } else { self.file(at)?.length()? };
         if length >= bytes.into() {
             return Ok(());
         }
-        let path = log_path(Self::partition_dir(&self.disk, &self.identity), base);
-        Err(Error::Corrupt { path, position: 0, why: format!("the file has {length} bytes instead of {bytes}") })
+        Err(self.corrupt(at, 0, format!("the file has {length} bytes instead of {bytes}")))
     }
 
     /// The offset after the last whole batch of `piece`, the result of a read at offset `from`.
@@ -202,13 +198,15 @@ impl<D: Disk> Log<D> {
         if !self.epochs.contradicts(base_offset, leader_epoch) {
             return Ok(());
         }
-        self.epochs.check_known(self.own_epochs_from, &found.header).map_err(|why| self.corrupt(at, &found, why))?;
+        self.epochs
+            .check_known(self.own_epochs_from, &found.header)
+            .map_err(|why| self.corrupt(at, found.position, why))?;
         let is_neighbor = |it: &Found| it.end() == found.position || it.position == found.end();
         let mut neighbors = self.batches_around(at, offset)?.into_iter().filter(is_neighbor).map(|it| it.header);
         if neighbors.any(|it| order::confirms_epoch(&it, leader_epoch, &self.epochs)) {
             return Ok(());
         }
-        Err(self.corrupt(at, &found, order::unexpected_epoch(base_offset, leader_epoch)))
+        Err(self.corrupt(at, found.position, order::unexpected_epoch(base_offset, leader_epoch)))
     }
 
     /// Verifies the batches on both sides of each epoch change in `piece`, the result of a read at offset `from`. A reader that
@@ -255,7 +253,7 @@ impl<D: Disk> Log<D> {
             return Ok(());
         }
         let why = format!("the checksum of the batch at offset {} does not match", found.header.base_offset);
-        Err(self.corrupt(at, found, why))
+        Err(self.corrupt(at, found.position, why))
     }
 
     /// `found` is the result of a seek to `offset`.
@@ -274,7 +272,7 @@ impl<D: Disk> Log<D> {
             self.check_crc(at, before)?;
         }
         for found in batches {
-            order::check_offsets(&found.header, after..limit).map_err(|why| self.corrupt(at, &found, why))?;
+            order::check_offsets(&found.header, after..limit).map_err(|why| self.corrupt(at, found.position, why))?;
             after = found.header.next_offset();
         }
         Ok(())
@@ -301,9 +299,8 @@ impl<D: Disk> Log<D> {
         Ok(batches)
     }
 
-    fn corrupt(&self, at: usize, found: &Found, why: String) -> Error {
-        let path = log_path(Self::partition_dir(&self.disk, &self.identity), self.segments[at].base);
-        Error::Corrupt { path, position: found.position.into(), why }
+    pub(crate) fn corrupt(&self, at: usize, position: u32, why: String) -> Error {
+        Self::partition_dir(&self.disk, &self.identity).corrupt(self.segments[at].base, position, why)
     }
 
     /// The first offset at or after `offset` that a batch covers, or the log end offset if there is none. Remote and

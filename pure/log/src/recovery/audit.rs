@@ -6,7 +6,7 @@ use super::leftovers::{self, Contents};
 use crate::epochs::Epochs;
 use crate::segment::fingerprints::Fingerprint;
 use crate::segment::list::{Digest, Listed};
-use crate::segment::{PartitionDir, log_path, rewritten};
+use crate::segment::{PartitionDir, rewritten};
 use crate::{Disk, DiskFile, Error, Evidence, Open, Reason, Recovery, SegmentList, Summary, names};
 use record::Header;
 use std::collections::{BTreeMap, BTreeSet};
@@ -295,5 +295,5 @@ pub(crate) fn loss<D: Disk>(dir: PartitionDir<'_, D>, base: Offset, position: u3
          accept the loss with `vltava cluster elect-leaders {topic}:{partition} --unclean`. Below vltava.version 4, \
          create the empty file {marker} and restart the node instead"
     );
-    Error::Corrupt { path: log_path(dir, base), position: position.into(), why }
+    dir.corrupt(base, position, why)
 }

@@ -101,11 +101,8 @@ impl<'a, D: Disk> Loader<'a, D> {
         let mut segment = Segment::new(base, self.recovery.now.wall);
         segment.has_aborted = self.contents.aborted.contains(&base);
         let file: D::File = segment.open(self.dir, Open::Write).cloned()?;
-        let length = u32::try_from(file.length()?).map_err(|_| Error::Corrupt {
-            path: log_path(self.dir, base),
-            position: u64::from(u32::MAX),
-            why: "the file exceeds the maximum segment size".to_owned(),
-        })?;
+        let too_large = |_| self.dir.corrupt(base, u32::MAX, "the file exceeds the maximum segment size".to_owned());
+        let length = u32::try_from(file.length()?).map_err(too_large)?;
         let below_recovery_point = later.first().is_some_and(|next| *next < self.recovery.recovery_point);
         segment.names_synced = below_recovery_point;
         segment.sealed_synced = below_recovery_point;
@@ -153,7 +150,7 @@ impl<'a, D: Disk> Loader<'a, D> {
         let segment =
             inspection.finish(length, end.map(|end| marked.unwrap_or(end).min(end)..end), &mut self.report.notes)?;
         for (range, (file, _)) in segment.damaged().iter().filter_map(|range| Some((range, file?))) {
-            self.refuse_legacy_messages(file, base, range.bytes.start.into())?;
+            self.refuse_legacy_messages(file, base, range.bytes.start)?;
         }
         Ok(segment)
     }
@@ -308,12 +305,12 @@ impl<'a, D: Disk> Loader<'a, D> {
         Ok(self.contents.is_inherited || kafka::has_padded_indexes(self.dir.disk, self.dir.path)?)
     }
 
-    fn refuse_legacy_messages(&self, file: &D::File, base: Offset, position: u64) -> Result<(), Error> {
-        if !has_legacy_messages(file, position)? {
+    fn refuse_legacy_messages(&self, file: &D::File, base: Offset, position: u32) -> Result<(), Error> {
+        if !has_legacy_messages(file, position.into())? {
             return Ok(());
         }
         let why = "message formats 0 and 1 are not supported; start Kafka and copy the topic to a new one".to_owned();
-        Err(Error::Corrupt { path: log_path(self.dir, base), position, why })
+        Err(self.dir.corrupt(base, position, why))
     }
 
     /// Handles a segment that ends with a whole batch below `next`. Returns false if its tail was lost.
@@ -382,16 +379,12 @@ impl<'a, D: Disk> Loader<'a, D> {
         let Current { segment, file, length, later, .. } = current;
         let (position, length) = (segment.bytes, *length);
         let (path, end, synced) = (log_path(self.dir, segment.base), self.log.end, self.recovery.recovery_point);
-        self.refuse_legacy_messages(file, segment.base, position.into())?;
+        self.refuse_legacy_messages(file, segment.base, position)?;
         let promised = self.recovery.trust != Trust::PowerLost || end < synced;
         let has_batches = tail::batch_follows(file, position + 1, length, end)?;
         if self.audit.certainty == Certainty::Exact {
-            return Err(audit::loss(
-                self.dir,
-                segment.base,
-                position,
-                &format!("{why}, although the node stopped cleanly"),
-            ));
+            let what = format!("{why}, although the node stopped cleanly");
+            return Err(audit::loss(self.dir, segment.base, position, &what));
         }
         // A killed process leaves only an incomplete batch.
         let is_torn = self.recovery.trust == Trust::PowerLost || matches!(flaw, None | Some(Invalid::Truncated { .. }));
@@ -409,7 +402,7 @@ impl<'a, D: Disk> Loader<'a, D> {
             let why = format!("{why}; more batches follow, so this is not an incomplete write");
             return Err(match self.audit.summary() {
                 Some(_) => audit::loss(self.dir, segment.base, position, &why),
-                None => Error::Corrupt { path, position: u64::from(position), why },
+                None => self.dir.corrupt(segment.base, position, why),
             });
         }
         let permit = self.authorize(segment.base, position)?;

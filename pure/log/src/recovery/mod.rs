@@ -204,12 +204,8 @@ impl<D: Disk> Recovery<D> {
         }
         self.load_segments(&mut log, &audit, &contents, epochs.as_ref(), &mut report)?;
         if let Some((wrong, start)) = self.find_wrong_epoch(&mut log, &audit, epochs.as_ref(), epoch)? {
-            return Err(audit::loss(
-                dir,
-                log.segments[log.segment_of(start)].base,
-                0,
-                &order::unexpected_epoch(start, wrong),
-            ));
+            let base = log.segments[log.segment_of(start)].base;
+            return Err(audit::loss(dir, base, 0, &order::unexpected_epoch(start, wrong)));
         }
         self.settle_offsets(&mut log, &audit, contents.remote_start, &mut report)?;
         log.own_epochs_from = evidence.summary.map_or(log.end, |summary| summary.own_epochs_from.min(log.end));

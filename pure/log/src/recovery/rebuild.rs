@@ -151,7 +151,7 @@ impl<D: Disk> Log<D> {
         while let Some((header, _)) = reader.next().map_err(|stop| stop.into_error(|| log_path(dir, base)))? {
             if new.relative(header.last_offset()).is_none() {
                 let why = format!("the batch at offset {} does not belong in it", header.base_offset);
-                return Err(Error::Corrupt { path: log_path(dir, base), position: new.bytes.into(), why });
+                return Err(dir.corrupt(base, new.bytes, why));
             }
             new.note(&header, self.config.index_interval_bytes, changed);
         }
@@ -161,7 +161,7 @@ impl<D: Disk> Log<D> {
             self.durability.sealed_changed();
         }
         if (new.max_timestamp, new.max_timestamp_offset) != (old.max_timestamp, old.max_timestamp_offset) {
-            let path = dir.disk.describe(&names::path(dir.path, base, names::TIMEINDEX));
+            let path = dir.describe(base, names::TIMEINDEX);
             report.notes.push(format!("rebuilt {path}, which did not match its segment"));
         }
         for suffix in [names::INDEX, names::TIMEINDEX] {

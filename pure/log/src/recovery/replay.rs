@@ -172,7 +172,7 @@ fn read_verified<D: Disk>(
     }
     let what = if found.header.attributes.is_control() { "a transaction marker" } else { "a producer's batch" };
     let why = format!("the checksum of {what} does not match");
-    Err(Error::Corrupt { path: log_path(dir, base), position: found.position.into(), why })
+    Err(dir.corrupt(base, found.position, why))
 }
 
 /// A replay cannot pass damaged records within `offsets` while a transaction is open, because its marker may be among them.

@@ -3,7 +3,7 @@
 //! Nothing else does: `partition.metadata` names only the topic, and a segment names neither topic nor partition.
 
 use crate::segment::scan::Found;
-use crate::segment::{PartitionDir, Segment, log_path};
+use crate::segment::{PartitionDir, Segment};
 use crate::{Disk, DiskFile, Error, Log};
 use record::{HEADER_BYTES, Header};
 use types::Offset;
@@ -139,9 +139,7 @@ impl<D: Disk> Log<D> {
     pub(crate) fn check_fingerprint(&mut self, at: usize) -> Result<(), Error> {
         let (known, length) = (self.segments[at].head(), self.segments[at].bytes);
         if known.first.is_known() && known.contradicts(&Head::read(known.base, &self.file(at)?, length)?) {
-            let path = log_path(Self::partition_dir(&self.disk, &self.identity), known.base);
-            let why = "it begins with other batches than those that were written".to_owned();
-            return Err(Error::Corrupt { path, position: 0, why });
+            return Err(self.corrupt(at, 0, "it begins with other batches than those that were written".to_owned()));
         }
         Ok(())
     }

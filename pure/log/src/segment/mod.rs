@@ -79,8 +79,13 @@ impl<D: Disk> PartitionDir<'_, D> {
         self.disk.describe(&names::path(self.path, base, suffix))
     }
 
-    /// The segment of this directory whose file is corrupt or has vanished. The public shape of the error has no field for it, so
-    /// this is the exact inverse of `describe`.
+    /// The error for damage at `position` in the `.log` file of the segment at `base`.
+    pub(crate) fn corrupt(self, base: Offset, position: u32, why: String) -> Error {
+        Error::Corrupt { path: log_path(self, base), position: position.into(), why }
+    }
+
+    /// The segment of this directory whose file is corrupt or has vanished; the exact inverse of `describe`. `Error` cannot carry
+    /// it: programs construct its variants and match them exhaustively, and `Log::segment_list_after` gets nothing else.
     pub(crate) fn damaged_segment(self, error: &Error) -> Option<Offset> {
         let Error::Corrupt { path, .. } = error else { return None };
         let (base, suffix) = names::parse(path.rsplit('/').next()?)?;
@@ -298,7 +303,7 @@ pub(crate) fn first_batch<D: Disk>(
         "{found}, but {index} expects offset {offset} there. If the index is the damaged file, delete it and restart the \
          node to rebuild it"
     );
-    Err(Error::Corrupt { path: log_path(dir, base), position: entry.position.into(), why })
+    Err(dir.corrupt(base, entry.position, why))
 }
 
 fn floor<D: Disk, E: Entry>(
