@@ -1,7 +1,8 @@
 //! Recognizes partition directories that Apache Kafka wrote.
 
+use crate::disk::if_exists;
 use crate::recovery::index_check::unpadded_entries;
-use crate::{Disk, DiskFile, DiskResult, ErrorKind, Open, names};
+use crate::{Disk, DiskFile, DiskResult, Open, names};
 use types::Offset;
 
 /// Exists in the root of a log directory from the first start after Kafka until all of its logs are recovered.
@@ -51,10 +52,7 @@ fn segments<D: Disk>(disk: &D, directory: &str) -> DiskResult<Vec<Offset>> {
 }
 
 fn padded_length<D: Disk>(disk: &D, path: &str) -> DiskResult<Option<u64>> {
-    let file = match disk.open(path, Open::Read) {
-        Err(error) if error.kind == ErrorKind::NotFound => return Ok(None),
-        opened => opened?,
-    };
+    let Some(file) = if_exists(disk.open(path, Open::Read))? else { return Ok(None) };
     let length = file.length()?;
     if length < PADDED_BYTES_MIN {
         return Ok(None);

@@ -13,6 +13,7 @@
 //! - A file that was cut from the middle of a segment begins with the damaged bytes, which a reader must skip.
 
 use super::Permit;
+use crate::disk::if_exists;
 use crate::recovery::tail;
 use crate::{Disk, DiskFile, Error, ErrorKind, Log, Open, names};
 use std::ops::Range;
@@ -72,10 +73,7 @@ impl<D: Disk> Log<D> {
 
     /// The size of a segment file that holds a valid batch.
     fn valid_bytes(&self, path: &str, base: Offset) -> Result<Option<u64>, Error> {
-        let file = match self.disk.preferred().open(path, Open::Read) {
-            Err(error) if error.kind == ErrorKind::NotFound => return Ok(None),
-            opened => opened?,
-        };
+        let Some(file) = if_exists(self.disk.preferred().open(path, Open::Read))? else { return Ok(None) };
         let bytes = file.length()?;
         Ok(tail::batch_follows(&file, 0, u32::try_from(bytes).unwrap_or(u32::MAX), base)?.then_some(bytes))
     }

@@ -1,6 +1,7 @@
 //! Retention: deletes the oldest segments by age, size and log start offset, and by local retention once they are uploaded.
 
 use crate::discard::Permit;
+use crate::disk::if_exists;
 use crate::maintenance::older_than;
 use crate::segment::Segment;
 use crate::{Disk, Error, Job, Log, Open, Reason, RemoveJob, Span, names};
@@ -282,11 +283,7 @@ impl<D: Disk> Log<D> {
     /// Gives a file the suffix of deleted files. Returns its new path, or none if it does not exist.
     pub(crate) fn mark_deleted(&self, path: &str) -> Result<Option<String>, Error> {
         let deleted = format!("{path}{}", names::DELETED);
-        match self.disk.rename(path, &deleted) {
-            Ok(()) => Ok(Some(deleted)),
-            Err(error) if error.kind == crate::ErrorKind::NotFound => Ok(None),
-            Err(error) => Err(error.into()),
-        }
+        Ok(if_exists(self.disk.rename(path, &deleted))?.map(|()| deleted))
     }
 
     /// Has the next tick start a job that removes a file. An unlink may wait for the disk.

@@ -39,6 +39,14 @@ impl std::error::Error for DiskError {}
 
 pub type DiskResult<T> = Result<T, DiskError>;
 
+/// `None` if the operation has failed because its file or directory does not exist.
+pub(crate) fn if_exists<T>(result: DiskResult<T>) -> DiskResult<Option<T>> {
+    match result {
+        Err(error) if error.kind == ErrorKind::NotFound => Ok(None),
+        other => other.map(Some),
+    }
+}
+
 /// How a file is opened.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Open {

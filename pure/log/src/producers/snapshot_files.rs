@@ -8,6 +8,7 @@
 //! written only after at least as many bytes of records, so a crash replays about that much. With many producers, a
 //! small `segment.bytes` is therefore expensive.
 
+use crate::disk::if_exists;
 use crate::producers::producer_snapshot;
 use crate::state::Frozen;
 use crate::{Disk, DiskError, DiskFile, Error, ErrorKind, Log, Open, names};
@@ -140,13 +141,11 @@ impl<D: Disk> Log<D> {
             self.remove_later(temporary);
             return Ok(());
         }
-        match self.disk.rename(&temporary, &names::path(&self.identity.folder, offset, names::SNAPSHOT)) {
+        let path = names::path(&self.identity.folder, offset, names::SNAPSHOT);
+        if if_exists(self.disk.rename(&temporary, &path))?.is_none() {
             // It had the name of an outdated one, and was removed in its place.
-            Err(error) if error.kind == ErrorKind::NotFound => {
-                self.durability.sealed_changed();
-                return Ok(());
-            }
-            renamed => renamed?,
+            self.durability.sealed_changed();
+            return Ok(());
         }
         self.producer_schedule.unqueue(|queued| Arc::ptr_eq(queued, &frozen));
         if let Some(at) = segment {

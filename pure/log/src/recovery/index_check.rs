@@ -1,8 +1,9 @@
 //! Loads a segment's index files for recovery and checks that they fit the segment.
 
+use crate::disk::if_exists;
 use crate::segment::index::{Entry, Index, OffsetEntry, TimeEntry};
 use crate::segment::{PartitionDir, Segment};
-use crate::{Disk, DiskFile, DiskResult, Error, ErrorKind, Open, names};
+use crate::{Disk, DiskFile, DiskResult, Error, Open, names};
 use record::HEADER_BYTES;
 use types::{Offset, Timestamp};
 
@@ -69,11 +70,8 @@ impl StoredIndexes {
 
 impl<E: Entry> Stored<E> {
     fn read<D: Disk>(disk: &D, path: String) -> Result<Stored<E>, Error> {
-        let file = match disk.open(&path, Open::Read) {
-            Err(error) if error.kind == ErrorKind::NotFound => {
-                return Ok(Stored { path, bytes: 0, entries: 0, last: None, middle: None, last_used: None });
-            }
-            opened => opened?,
+        let Some(file) = if_exists(disk.open(&path, Open::Read))? else {
+            return Ok(Stored { path, bytes: 0, entries: 0, last: None, middle: None, last_used: None });
         };
         let bytes = file.length()?;
         let entries = u32::try_from(bytes / E::BYTES as u64).unwrap_or(u32::MAX);

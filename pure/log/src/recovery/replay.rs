@@ -1,12 +1,13 @@
 //! Rebuilds the producer state and the transaction indexes from a snapshot and the batches after it.
 
+use crate::disk::if_exists;
 use crate::producers::{BATCHES_KEPT, Producers, producer_snapshot, read_marker};
 use crate::read::timestamps::read_batch;
 use crate::recovery::audit::loss;
 use crate::segment::scan::Found;
 use crate::segment::txn_index::{self, Aborted};
 use crate::segment::{PartitionDir, Segment, log_path};
-use crate::{Disk, Error, ErrorKind, Log, Open, Report, names};
+use crate::{Disk, Error, Log, Open, Report, names};
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::Range;
 use types::{Offset, ProducerId};
@@ -19,11 +20,7 @@ impl<D: Disk> Log<D> {
     /// the first segment's base offset.
     pub(crate) fn newest_snapshot(&self, below: Offset) -> Result<(Producers, Offset), Error> {
         let first = self.segments[0].base;
-        let names = match self.disk.list(&self.identity.folder) {
-            Ok(names) => names,
-            Err(error) if error.kind == ErrorKind::NotFound => Vec::new(),
-            Err(error) => return Err(error.into()),
-        };
+        let names = if_exists(self.disk.list(&self.identity.folder))?.unwrap_or_default();
         for name in names.iter().rev() {
             let Some((offset, names::SNAPSHOT)) = names::parse(name) else { continue };
             if offset < first || offset > below {

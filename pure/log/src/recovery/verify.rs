@@ -1,10 +1,11 @@
 //! Verifies the checksums of unflushed data in the background. The page cache survives a process crash, so the log can
 //! open without scanning that data first.
 
+use crate::disk::if_exists;
 use crate::segment::batches::BatchReader;
 use crate::segment::{PartitionDir, log_path};
 use crate::state::{Generation, Verification};
-use crate::{Disk, DiskFile, Error, ErrorKind, Identity, Log, Open, names};
+use crate::{Disk, DiskFile, Error, Identity, Log, Open, names};
 use std::ops::Range;
 use types::Offset;
 
@@ -28,24 +29,15 @@ pub struct Verified {
 
 impl<D: Disk> VerifyJob<D> {
     pub(crate) fn run(self) -> Verified {
-        Verified { result: self.verify_all(), unverified: self.unverified, generation: self.generation }
-    }
-
-    fn verify_all(&self) -> Result<(), Error> {
-        for (base, bytes) in &self.segments {
-            self.verify(*base, *bytes)?;
-        }
-        Ok(())
+        let result = self.segments.iter().try_for_each(|(base, bytes)| self.verify(*base, *bytes));
+        Verified { result, unverified: self.unverified, generation: self.generation }
     }
 
     fn verify(&self, base: Offset, bytes: u32) -> Result<(), Error> {
         let dir = PartitionDir { disk: &self.disk, path: &self.identity.folder };
-        let file = match self.disk.open(&names::path(dir.path, base, names::LOG), Open::Read) {
-            Ok(file) => file,
-            // Retention or compaction has removed it.
-            Err(error) if error.kind == ErrorKind::NotFound => return Ok(()),
-            Err(error) => return Err(error.into()),
-        };
+        // Retention or compaction may have removed it.
+        let path = names::path(dir.path, base, names::LOG);
+        let Some(file) = if_exists(self.disk.open(&path, Open::Read))? else { return Ok(()) };
         let bytes = bytes.min(u32::try_from(file.length()?).unwrap_or(u32::MAX));
         let mut reader = BatchReader::new(&file, bytes);
         while reader.next().map_err(|stop| stop.into_error(|| log_path(dir, base)))?.is_some() {}

@@ -1,11 +1,12 @@
 //! A segment's transaction index (`.txnindex`) in Kafka's format, and the lookup of aborted transactions for
 //! `read_committed` fetches.
 
+use crate::disk::if_exists;
 use crate::producers::{Completed, Producers};
 use crate::recovery::summary::add_to_digest;
 use crate::repair::walk::reach;
 use crate::segment::PartitionDir;
-use crate::{Disk, DiskFile, Error, ErrorKind, FileRange, Log, Open, names};
+use crate::{Disk, DiskFile, Error, FileRange, Log, Open, names};
 use types::{Offset, ProducerId};
 
 const VERSION: i16 = 0;
@@ -82,10 +83,8 @@ pub(crate) fn begins_with(entries: &[Aborted], expected: u32) -> bool {
 
 /// The entries of a segment's `.txnindex` up to the first invalid one, and whether there is such an entry.
 pub(crate) fn read_all<D: Disk>(dir: PartitionDir<'_, D>, base: Offset) -> Result<(Vec<Aborted>, bool), Error> {
-    let bytes = match dir.disk.read_small(&names::path(dir.path, base, names::TXNINDEX), BYTES_MAX) {
-        Err(error) if error.kind == ErrorKind::NotFound => Vec::new(),
-        read => read?,
-    };
+    let path = names::path(dir.path, base, names::TXNINDEX);
+    let bytes = if_exists(dir.disk.read_small(&path, BYTES_MAX))?.unwrap_or_default();
     let mut entries: Vec<Aborted> = bytes.chunks_exact(ENTRY_BYTES).map_while(Aborted::decode).collect();
     // A power loss leaves zeros, which decode. Lookups need the markers' offsets to ascend.
     let mut previous = Offset::ZERO;

@@ -1,5 +1,6 @@
 //! Flushing: collects the files and directories that need an fsync into a job.
 
+use crate::disk::if_exists;
 use crate::producers::snapshot_files::Staged;
 use crate::state::{Frozen, Generation};
 use crate::{Disk, DiskError, DiskFile, Error, ErrorKind, Log, Open, names};
@@ -57,10 +58,8 @@ impl<D: Disk> SyncJob<D> {
             file.sync()?;
         }
         for path in &self.paths {
-            match self.disk.open(path, Open::Read) {
-                Ok(file) => file.sync()?,
-                Err(error) if error.kind == ErrorKind::NotFound => {}
-                Err(error) => return Err(error),
+            if let Some(file) = if_exists(self.disk.open(path, Open::Read))? {
+                file.sync()?;
             }
         }
         self.directories.iter().try_for_each(|directory| self.disk.sync_folder(directory))
