@@ -26,66 +26,68 @@ pub struct RemoteConfig {
     pub local_retention_bytes: Option<u64>,
 }
 
-/// The configuration of one partition's log. Shared by all partitions of a topic.
-#[derive(Clone, Debug, PartialEq)]
-pub struct Config {
-    /// `segment.bytes`, at most `i32::MAX`.
-    pub segment_bytes: u32,
-    /// `segment.ms`.
-    pub segment_ms: u64,
-    /// `segment.jitter.ms`.
-    pub segment_jitter_ms: u64,
-    /// `segment.index.bytes`.
-    pub segment_index_bytes: u32,
-    /// `index.interval.bytes`.
-    pub index_interval_bytes: u32,
-    /// `retention.ms`; `None` is no limit.
-    pub retention_ms: Option<u64>,
-    /// `retention.bytes`; `None` is no limit.
-    pub retention_bytes: Option<u64>,
-    /// `file.delete.delay.ms`.
-    pub file_delete_delay_ms: u64,
-    /// `flush.messages`; 1 makes every append wait for a sync before it is committed.
-    pub flush_messages: u64,
-    /// `flush.ms`.
-    pub flush_ms: u64,
-    /// `min.insync.replicas`. Unused by the log itself, but carried with the rest of the topic configuration.
-    pub min_insync_replicas: u32,
-    /// `preallocate`.
-    pub preallocate: bool,
-    /// `cleanup.policy`.
-    pub cleanup: Cleanup,
-    /// `min.cleanable.dirty.ratio`.
-    pub min_cleanable_dirty_ratio: f64,
-    /// `min.compaction.lag.ms`.
-    pub min_compaction_lag_ms: u64,
-    /// `max.compaction.lag.ms`.
-    pub max_compaction_lag_ms: u64,
-    /// `delete.retention.ms`: how long a tombstone is retained after the record that it deletes is removed.
-    pub delete_retention_ms: u64,
-    /// `max.message.bytes`.
-    pub max_message_bytes: u32,
-    /// `max.decompressed.message.bytes`; `None` for no limit.
-    pub max_decompressed_message_bytes: Option<u32>,
-    /// `compression.type` with its level; `None` is `producer`.
-    pub compression: Option<(Codec, i32)>,
-    /// `message.timestamp.type`.
-    pub timestamp_type: TimestampType,
-    /// `message.timestamp.before.max.ms`.
-    pub timestamp_before_max_ms: u64,
-    /// `message.timestamp.after.max.ms`.
-    pub timestamp_after_max_ms: u64,
-    /// `producer.id.expiration.ms`, of the broker.
-    pub producer_id_expiration_ms: u64,
-    /// The interval between checks for expired producers.
-    pub producer_id_expiration_check_interval_ms: u64,
-    /// How far the wall clock may be ahead. Everything expires that much later.
-    pub clock_uncertainty_ms: u64,
-    /// `log.cleaner.enable`, of the broker.
-    pub cleaner_enable: bool,
-    /// `log.cleaner.dedupe.buffer.size`, of the broker: limits the key map of a compaction that is given no other limit.
-    pub cleaner_dedupe_buffer_bytes: u64,
-    pub remote: RemoteConfig,
+types::with_defaults! {
+    /// The configuration of one partition's log. Shared by all partitions of a topic. The defaults are Kafka's.
+    #[derive(Clone, Debug, PartialEq)]
+    pub struct Config {
+        /// `segment.bytes`, at most `i32::MAX`.
+        pub segment_bytes: u32 = 1 << 30,
+        /// `segment.ms`.
+        pub segment_ms: u64 = 604_800_000,
+        /// `segment.jitter.ms`.
+        pub segment_jitter_ms: u64 = 0,
+        /// `segment.index.bytes`.
+        pub segment_index_bytes: u32 = 10_485_760,
+        /// `index.interval.bytes`.
+        pub index_interval_bytes: u32 = 4096,
+        /// `retention.ms`; `None` is no limit.
+        pub retention_ms: Option<u64> = Some(604_800_000),
+        /// `retention.bytes`; `None` is no limit.
+        pub retention_bytes: Option<u64> = None,
+        /// `file.delete.delay.ms`.
+        pub file_delete_delay_ms: u64 = 60_000,
+        /// `flush.messages`; 1 makes every append wait for a sync before it is committed.
+        pub flush_messages: u64 = u64::MAX,
+        /// `flush.ms`.
+        pub flush_ms: u64 = u64::MAX,
+        /// `min.insync.replicas`. Unused by the log itself, but carried with the rest of the topic configuration.
+        pub min_insync_replicas: u32 = 1,
+        /// `preallocate`.
+        pub preallocate: bool = false,
+        /// `cleanup.policy`.
+        pub cleanup: Cleanup = Cleanup { delete: true, compact: false },
+        /// `min.cleanable.dirty.ratio`.
+        pub min_cleanable_dirty_ratio: f64 = 0.5,
+        /// `min.compaction.lag.ms`.
+        pub min_compaction_lag_ms: u64 = 0,
+        /// `max.compaction.lag.ms`.
+        pub max_compaction_lag_ms: u64 = u64::MAX,
+        /// `delete.retention.ms`: how long a tombstone is retained after the record that it deletes is removed.
+        pub delete_retention_ms: u64 = 86_400_000,
+        /// `max.message.bytes`.
+        pub max_message_bytes: u32 = 1_048_588,
+        /// `max.decompressed.message.bytes`; `None` for no limit.
+        pub max_decompressed_message_bytes: Option<u32> = None,
+        /// `compression.type` with its level; `None` is `producer`.
+        pub compression: Option<(Codec, i32)> = None,
+        /// `message.timestamp.type`.
+        pub timestamp_type: TimestampType = TimestampType::CreateTime,
+        /// `message.timestamp.before.max.ms`.
+        pub timestamp_before_max_ms: u64 = u64::MAX,
+        /// `message.timestamp.after.max.ms`.
+        pub timestamp_after_max_ms: u64 = 3_600_000,
+        /// `producer.id.expiration.ms`, of the broker.
+        pub producer_id_expiration_ms: u64 = 86_400_000,
+        /// The interval between checks for expired producers.
+        pub producer_id_expiration_check_interval_ms: u64 = 600_000,
+        /// How far the wall clock may be ahead. Everything expires that much later.
+        pub clock_uncertainty_ms: u64 = 0,
+        /// `log.cleaner.enable`, of the broker.
+        pub cleaner_enable: bool = true,
+        /// `log.cleaner.dedupe.buffer.size`, of the broker: limits the key map of a compaction that is given no other limit.
+        pub cleaner_dedupe_buffer_bytes: u64 = 134_217_728,
+        pub remote: RemoteConfig = RemoteConfig::default(),
+    }
 }
 
 impl Config {
@@ -93,42 +95,5 @@ impl Config {
     #[must_use]
     pub fn expiry_time(&self, now: Timestamp) -> Timestamp {
         Timestamp(now.0.saturating_sub_unsigned(self.clock_uncertainty_ms))
-    }
-}
-
-impl Default for Config {
-    /// Kafka's defaults.
-    fn default() -> Config {
-        Config {
-            segment_bytes: 1 << 30,
-            segment_ms: 604_800_000,
-            segment_jitter_ms: 0,
-            segment_index_bytes: 10_485_760,
-            index_interval_bytes: 4096,
-            retention_ms: Some(604_800_000),
-            retention_bytes: None,
-            file_delete_delay_ms: 60_000,
-            flush_messages: u64::MAX,
-            flush_ms: u64::MAX,
-            min_insync_replicas: 1,
-            preallocate: false,
-            cleanup: Cleanup { delete: true, compact: false },
-            min_cleanable_dirty_ratio: 0.5,
-            min_compaction_lag_ms: 0,
-            max_compaction_lag_ms: u64::MAX,
-            delete_retention_ms: 86_400_000,
-            max_message_bytes: 1_048_588,
-            max_decompressed_message_bytes: None,
-            compression: None,
-            timestamp_type: TimestampType::CreateTime,
-            timestamp_before_max_ms: u64::MAX,
-            timestamp_after_max_ms: 3_600_000,
-            producer_id_expiration_ms: 86_400_000,
-            producer_id_expiration_check_interval_ms: 600_000,
-            clock_uncertainty_ms: 0,
-            cleaner_enable: true,
-            cleaner_dedupe_buffer_bytes: 134_217_728,
-            remote: RemoteConfig::default(),
-        }
     }
 }

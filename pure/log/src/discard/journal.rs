@@ -7,9 +7,9 @@ const ENTRIES_MAX: usize = 64;
 /// Records that were removed from a log. Displays as one log line, without the partition's name.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Discard {
-    line: String,
-    is_routine: bool,
-    is_requested: bool,
+    pub(super) line: String,
+    pub(super) is_routine: bool,
+    pub(super) is_requested: bool,
 }
 
 impl Discard {
@@ -39,16 +39,8 @@ pub(super) struct Journal {
 }
 
 impl Journal {
-    pub(super) fn push(&mut self, line: String, is_routine: bool) {
-        self.add(Discard { line, is_routine, is_requested: false });
-    }
-
-    pub(super) fn push_requested(&mut self, line: String) {
-        self.add(Discard { line, is_routine: false, is_requested: true });
-    }
-
     /// When it is full, the oldest routine entry makes room, or else the newest, so that the first cause is kept.
-    fn add(&mut self, discard: Discard) {
+    pub(super) fn push(&mut self, discard: Discard) {
         if self.entries.len() == ENTRIES_MAX {
             self.omitted = self.omitted.saturating_add(1);
             match self.entries.iter().position(Discard::is_routine) {
@@ -68,11 +60,8 @@ impl Journal {
         let Journal { mut entries, omitted } = std::mem::take(self);
         if omitted > 0 {
             let is_routine = entries.iter().any(Discard::is_routine);
-            entries.push(Discard {
-                line: format!("{omitted} more removals are not listed"),
-                is_routine,
-                is_requested: false,
-            });
+            let line = format!("{omitted} more removals are not listed");
+            entries.push(Discard { line, is_routine, is_requested: false });
         }
         entries
     }

@@ -242,10 +242,7 @@ impl<D: Disk> Log<D> {
         let is_minor = reason == Reason::Move || matches!(span, Span::Before(_)) || self.start == self.end;
         let is_routine = reason.is_routine() && is_minor;
         let line = format!("{} because of {reason}", self.describe_removal(span, reason));
-        match reason == Reason::DeleteRecords {
-            true => self.gate.journal.push_requested(line),
-            false => self.gate.journal.push(line, is_routine),
-        }
+        self.gate.journal.push(Discard { line, is_routine, is_requested: reason == Reason::DeleteRecords });
         Ok(Permit { quarantines: reason.quarantines() })
     }
 
@@ -340,7 +337,7 @@ impl<D: Disk> Log<D> {
     }
 
     pub(crate) fn warn(&mut self, line: String) {
-        self.gate.journal.push(line, false);
+        self.gate.journal.push(Discard { line, is_routine: false, is_requested: false });
     }
 
     /// The discards since the last call, oldest first.

@@ -160,7 +160,7 @@ impl<D: Disk> Log<D> {
         if !self.disk.exists(&path) {
             return 0;
         }
-        self.gate.journal.push(format!("deleted {} ({bytes} bytes) because {why}", self.disk.describe(&path)), false);
+        self.warn(format!("deleted {} ({bytes} bytes) because {why}", self.disk.describe(&path)));
         self.remove_later(path);
         bytes
     }

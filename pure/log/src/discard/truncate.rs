@@ -126,7 +126,7 @@ impl<D: Disk> Log<D> {
             kept.extend(match self.remove_segment(*base, permit) {
                 // Truncating may be the only way to free space.
                 Err(Error::Full(error)) if permit.quarantines => {
-                    self.gate.journal.push(format!("failed to quarantine a removed segment: {error}"), false);
+                    self.warn(format!("failed to quarantine a removed segment: {error}"));
                     self.remove_segment(*base, &Permit { quarantines: false })?
                 }
                 removed => removed?,
@@ -137,7 +137,7 @@ impl<D: Disk> Log<D> {
             [path] => format!("quarantined a removed segment as {path}"),
             [last, .., first] => format!("quarantined {} removed segments as {first} to {last}", kept.len()),
         };
-        self.gate.journal.push(line, false);
+        self.warn(line);
         Ok(())
     }
 
@@ -150,7 +150,7 @@ impl<D: Disk> Log<D> {
             if copied_to < bytes {
                 line += &format!("; its last {} bytes exceed the limit of a copy and are lost", bytes - copied_to);
             }
-            self.gate.journal.push(line, false);
+            self.warn(line);
         }
         Ok(())
     }

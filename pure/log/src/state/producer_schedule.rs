@@ -15,7 +15,7 @@ pub(crate) struct Frozen {
     pub producers: Producers,
 }
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct ProducerSchedule {
     snapshot_offset: Offset,
     /// Since the last snapshot, which may have stayed in memory.
@@ -45,14 +45,7 @@ struct Queued {
 
 impl ProducerSchedule {
     pub(crate) fn new(now: Instant) -> ProducerSchedule {
-        ProducerSchedule {
-            snapshot_offset: Offset::ZERO,
-            bytes_since_snapshot: 0,
-            bytes_since_file: 0,
-            in_memory: None,
-            expiry_checked_at: now,
-            expiry_cursor: None,
-        }
+        ProducerSchedule { expiry_checked_at: now, ..ProducerSchedule::default() }
     }
 
     /// The offset of the newest snapshot file.
