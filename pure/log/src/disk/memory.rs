@@ -7,7 +7,7 @@
 use crate::{Disk, DiskError, DiskFile, DiskResult, ErrorKind, Open, Space};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::mpsc::Sender;
-use std::sync::{Arc, Weak};
+use std::sync::{Arc, MutexGuard, Weak};
 use types::{Rng, Uuid};
 
 const PAGE_BYTES: usize = 4096;
@@ -136,8 +136,8 @@ fn index(position: u64) -> usize {
     usize::try_from(position).expect("a file in memory is smaller than memory")
 }
 
-fn with<R>(shared: &Shared, act: impl FnOnce(&mut State) -> R) -> R {
-    act(&mut shared.lock().expect("no test panics while it holds the disk"))
+fn lock(shared: &Shared) -> MutexGuard<'_, State> {
+    shared.lock().expect("no test panics while it holds the disk")
 }
 
 impl State {
@@ -381,13 +381,13 @@ impl MemoryDisk {
     /// keeps of that.
     #[must_use]
     pub fn deep_copy(&self, seed: u64) -> MemoryDisk {
-        MemoryDisk::with_state(State { rng: Rng::new(seed), ..with(&self.shared, |state| state.copy()) }, self.root)
+        MemoryDisk::with_state(State { rng: Rng::new(seed), ..lock(&self.shared).copy() }, self.root)
     }
 
     /// After every successful change or sync, sends its description and a deep copy of the disk, until the receiver is
     /// dropped. Each step of `write_small` and `remove_folder` counts. Disks that share a channel keep their order.
     pub fn record(&self, snapshots: Sender<(String, MemoryDisk)>) {
-        with(&self.shared, |state| state.recorder = Some(Recorder { root: self.root, snapshots }));
+        lock(&self.shared).recorder = Some(Recorder { root: self.root, snapshots });
     }
 
     /// Sets the root path shown in messages, to distinguish several disks.
@@ -398,85 +398,80 @@ impl MemoryDisk {
 
     /// Simulates a power loss: unsynced data is randomly kept, lost or torn. Drop all open files first.
     pub fn lose_power(&self) {
-        with(&self.shared, State::lose_power);
+        lock(&self.shared).lose_power();
     }
 
     /// Sets the capacity. A write that exceeds it is partially applied and fails with `ErrorKind::Full`.
     pub fn set_capacity_bytes(&self, bytes: u64) {
-        with(&self.shared, |state| state.capacity_bytes = bytes);
+        lock(&self.shared).capacity_bytes = bytes;
     }
 
     /// Sets the open file limit that `files_too_many` reports against.
     pub fn set_open_files_max(&self, count: usize) {
-        with(&self.shared, |state| state.open_files_max = count);
+        lock(&self.shared).open_files_max = count;
     }
 
     pub fn set_write_backlog(&self, has_write_backlog: bool) {
-        with(&self.shared, |state| state.has_write_backlog = has_write_backlog);
+        lock(&self.shared).has_write_backlog = has_write_backlog;
     }
 
     pub fn set_congested(&self, is_congested: bool) {
-        with(&self.shared, |state| state.is_congested = is_congested);
+        lock(&self.shared).is_congested = is_congested;
     }
 
     #[must_use]
     pub fn open_files(&self) -> usize {
-        with(&self.shared, |state| state.files.values().filter(|content| content.open.strong_count() > 0).count())
+        lock(&self.shared).files.values().filter(|content| content.open.strong_count() > 0).count()
     }
 
     pub fn inject(&self, fault: Fault) {
-        with(&self.shared, |state| state.faults.push(fault));
+        lock(&self.shared).faults.push(fault);
     }
 
     pub fn clear_faults(&self) {
-        with(&self.shared, |state| state.faults.clear());
+        lock(&self.shared).faults.clear();
     }
 
     /// Flips bits of one byte, in the cache and on the disk.
     pub fn rot(&self, path: &str, position: u64, bits: u8) {
-        with(&self.shared, |state| {
-            if let Some(Name::File(id)) = state.names.get(path).copied() {
-                let content = state.file(id);
-                for bytes in [&mut content.live, &mut content.durable] {
-                    if let Some(byte) = Arc::make_mut(bytes).get_mut(index(position)) {
-                        *byte ^= bits;
-                    }
+        let mut state = lock(&self.shared);
+        if let Some(Name::File(id)) = state.names.get(path).copied() {
+            let content = state.file(id);
+            for bytes in [&mut content.live, &mut content.durable] {
+                if let Some(byte) = Arc::make_mut(bytes).get_mut(index(position)) {
+                    *byte ^= bits;
                 }
             }
-        });
+        }
     }
 
     /// Evicts all files from the simulated page cache.
     pub fn evict(&self) {
-        with(&self.shared, |state| state.files.values_mut().for_each(|content| content.cold = true));
+        lock(&self.shared).files.values_mut().for_each(|content| content.cold = true);
     }
 
     #[must_use]
     pub fn counts(&self) -> Counts {
-        with(&self.shared, |state| state.counts)
+        lock(&self.shared).counts
     }
 
     /// The bytes that were loaded into the simulated page cache.
     #[must_use]
     pub fn warmed_bytes(&self) -> u64 {
-        with(&self.shared, |state| state.warmed_bytes)
+        lock(&self.shared).warmed_bytes
     }
 
     /// All files with their bytes, sorted by path.
     #[must_use]
     pub fn files(&self) -> Vec<(String, Vec<u8>)> {
-        with(&self.shared, |state| {
-            let mut out = Vec::new();
-            for (path, name) in &state.names {
-                if let Name::File(id) = name {
-                    out.push((
-                        path.clone(),
-                        state.files.get(id).map(|content| content.live.to_vec()).unwrap_or_default(),
-                    ));
-                }
+        let state = lock(&self.shared);
+        let mut out = Vec::new();
+        for (path, name) in &state.names {
+            if let Name::File(id) = name {
+                out.push((path.clone(), state.files.get(id).map(|content| content.live.to_vec()).unwrap_or_default()));
             }
-            out
-        })
+        }
+        out
     }
 }
 
@@ -484,177 +479,169 @@ impl Disk for MemoryDisk {
     type File = MemoryFile;
 
     fn open(&self, path: &str, how: Open) -> DiskResult<MemoryFile> {
-        with(&self.shared, |state| {
-            state.check(Operation::Open, path)?;
-            state.counts.opens += 1;
-            let id = match (state.names.get(path).copied(), how) {
-                (Some(Name::File(id)), _) => id,
-                (Some(Name::Directory), _) => return Err(error(ErrorKind::Failed, path, "Is a directory")),
-                (None, Open::Create) => state.create(path)?,
-                (None, Open::Read | Open::Write) => {
-                    return Err(error(ErrorKind::NotFound, path, "No such file or directory"));
-                }
-            };
-            let content = state.file(id);
-            let open = content.open.upgrade().unwrap_or_default();
-            content.open = Arc::downgrade(&open);
-            Ok(MemoryFile { shared: self.shared.clone(), id, path: path.into(), _open: open })
-        })
+        let mut state = lock(&self.shared);
+        state.check(Operation::Open, path)?;
+        state.counts.opens += 1;
+        let id = match (state.names.get(path).copied(), how) {
+            (Some(Name::File(id)), _) => id,
+            (Some(Name::Directory), _) => return Err(error(ErrorKind::Failed, path, "Is a directory")),
+            (None, Open::Create) => state.create(path)?,
+            (None, Open::Read | Open::Write) => {
+                return Err(error(ErrorKind::NotFound, path, "No such file or directory"));
+            }
+        };
+        let content = state.file(id);
+        let open = content.open.upgrade().unwrap_or_default();
+        content.open = Arc::downgrade(&open);
+        Ok(MemoryFile { shared: self.shared.clone(), id, path: path.into(), _open: open })
     }
 
     fn list(&self, directory: &str) -> DiskResult<Vec<String>> {
-        with(&self.shared, |state| {
-            if !directory.is_empty() && state.names.get(directory) != Some(&Name::Directory) {
-                return Err(error(ErrorKind::NotFound, directory, "No such file or directory"));
-            }
-            let prefix = if directory.is_empty() { String::new() } else { format!("{directory}/") };
-            let below = state.names.range(prefix.clone()..).map_while(|(path, _)| path.strip_prefix(&prefix));
-            Ok(below.filter(|name| !name.contains('/')).map(str::to_owned).collect())
-        })
+        let state = lock(&self.shared);
+        if !directory.is_empty() && state.names.get(directory) != Some(&Name::Directory) {
+            return Err(error(ErrorKind::NotFound, directory, "No such file or directory"));
+        }
+        let prefix = if directory.is_empty() { String::new() } else { format!("{directory}/") };
+        let below = state.names.range(prefix.clone()..).map_while(|(path, _)| path.strip_prefix(&prefix));
+        Ok(below.filter(|name| !name.contains('/')).map(str::to_owned).collect())
     }
 
     fn exists(&self, path: &str) -> bool {
-        with(&self.shared, |state| state.names.contains_key(path))
+        lock(&self.shared).names.contains_key(path)
     }
 
     fn create_folder(&self, path: &str) -> DiskResult<()> {
-        with(&self.shared, |state| {
-            state.check(Operation::Change, path)?;
-            for (at, _) in path.match_indices('/').chain([(path.len(), "")]) {
-                let directory = &path[..at];
-                match state.names.get(directory) {
-                    Some(Name::Directory) => {}
-                    Some(Name::File(_)) => return Err(error(ErrorKind::AlreadyExists, directory, "Not a directory")),
-                    None => {
-                        state.change(vec![(directory.to_owned(), Some(Name::Directory))]);
-                        state.record("create directory", directory);
-                    }
+        let mut state = lock(&self.shared);
+        state.check(Operation::Change, path)?;
+        for (at, _) in path.match_indices('/').chain([(path.len(), "")]) {
+            let directory = &path[..at];
+            match state.names.get(directory) {
+                Some(Name::Directory) => {}
+                Some(Name::File(_)) => return Err(error(ErrorKind::AlreadyExists, directory, "Not a directory")),
+                None => {
+                    state.change(vec![(directory.to_owned(), Some(Name::Directory))]);
+                    state.record("create directory", directory);
                 }
             }
-            Ok(())
-        })
+        }
+        Ok(())
     }
 
     fn rename(&self, from: &str, to: &str) -> DiskResult<()> {
-        with(&self.shared, |state| {
-            state.check(Operation::Rename, from)?;
-            state.counts.renames += 1;
-            let Some(name) = state.names.get(from).copied() else {
-                return Err(error(ErrorKind::NotFound, from, "No such file or directory"));
-            };
-            let mut after = vec![(from.to_owned(), None), (to.to_owned(), Some(name))];
-            let prefix = format!("{from}/");
-            for (path, name) in state.names.range(prefix.clone()..).take_while(|(path, _)| path.starts_with(&prefix)) {
-                after.push((path.clone(), None));
-                after.push((format!("{to}/{}", &path[prefix.len()..]), Some(*name)));
-            }
-            state.change(after);
-            state.record("rename to", to);
-            Ok(())
-        })
+        let mut state = lock(&self.shared);
+        state.check(Operation::Rename, from)?;
+        state.counts.renames += 1;
+        let Some(name) = state.names.get(from).copied() else {
+            return Err(error(ErrorKind::NotFound, from, "No such file or directory"));
+        };
+        let mut after = vec![(from.to_owned(), None), (to.to_owned(), Some(name))];
+        let prefix = format!("{from}/");
+        for (path, name) in state.names.range(prefix.clone()..).take_while(|(path, _)| path.starts_with(&prefix)) {
+            after.push((path.clone(), None));
+            after.push((format!("{to}/{}", &path[prefix.len()..]), Some(*name)));
+        }
+        state.change(after);
+        state.record("rename to", to);
+        Ok(())
     }
 
     fn remove(&self, path: &str) -> DiskResult<()> {
-        with(&self.shared, |state| {
-            state.check(Operation::Remove, path)?;
-            state.counts.removes += 1;
-            if state.names.contains_key(path) {
-                state.change(vec![(path.to_owned(), None)]);
-                state.record("remove", path);
-            }
-            Ok(())
-        })
+        let mut state = lock(&self.shared);
+        state.check(Operation::Remove, path)?;
+        state.counts.removes += 1;
+        if state.names.contains_key(path) {
+            state.change(vec![(path.to_owned(), None)]);
+            state.record("remove", path);
+        }
+        Ok(())
     }
 
     fn remove_folder(&self, path: &str) -> DiskResult<()> {
-        with(&self.shared, |state| {
-            state.check(Operation::Remove, path)?;
-            state.counts.removes += 1;
-            let prefix = format!("{path}/");
-            let inside: Vec<String> =
-                state.names.keys().filter(|name| *name == path || name.starts_with(&prefix)).cloned().collect();
-            for name in inside.into_iter().rev() {
-                state.change(vec![(name.clone(), None)]);
-                state.record("remove", &name);
-            }
-            Ok(())
-        })
+        let mut state = lock(&self.shared);
+        state.check(Operation::Remove, path)?;
+        state.counts.removes += 1;
+        let prefix = format!("{path}/");
+        let inside: Vec<String> =
+            state.names.keys().filter(|name| *name == path || name.starts_with(&prefix)).cloned().collect();
+        for name in inside.into_iter().rev() {
+            state.change(vec![(name.clone(), None)]);
+            state.record("remove", &name);
+        }
+        Ok(())
     }
 
     fn sync_folder(&self, path: &str) -> DiskResult<()> {
-        with(&self.shared, |state| {
-            state.check(Operation::Change, path)?;
-            state.counts.folder_syncs += 1;
-            state.sync_folder(path);
-            Ok(())
-        })
+        let mut state = lock(&self.shared);
+        state.check(Operation::Change, path)?;
+        state.counts.folder_syncs += 1;
+        state.sync_folder(path);
+        Ok(())
     }
 
     fn read_small(&self, path: &str, bytes_max: usize) -> DiskResult<Vec<u8>> {
-        with(&self.shared, |state| {
-            state.check(Operation::Read, path)?;
-            let Some(Name::File(id)) = state.names.get(path).copied() else {
-                return Err(error(ErrorKind::NotFound, path, "No such file or directory"));
-            };
-            let live = &state.file(id).live;
-            if live.len() > bytes_max {
-                return Err(error(ErrorKind::Failed, path, "the file is larger than expected"));
-            }
-            Ok(live.to_vec())
-        })
+        let mut state = lock(&self.shared);
+        state.check(Operation::Read, path)?;
+        let Some(Name::File(id)) = state.names.get(path).copied() else {
+            return Err(error(ErrorKind::NotFound, path, "No such file or directory"));
+        };
+        let live = &state.file(id).live;
+        if live.len() > bytes_max {
+            return Err(error(ErrorKind::Failed, path, "the file is larger than expected"));
+        }
+        Ok(live.to_vec())
     }
 
     fn write_small(&self, path: &str, bytes: &[u8], durable: bool) -> DiskResult<()> {
-        with(&self.shared, |state| {
-            state.check(Operation::Change, path)?;
-            if state.capacity_bytes < u64::MAX && state.used_bytes() + bytes.len() as u64 > state.capacity_bytes {
-                return Err(error(ErrorKind::Full, path, "No space left on device"));
-            }
-            let temporary = format!("{path}.tmp");
-            let id = match state.names.get(&temporary).copied() {
-                Some(Name::File(id)) => id,
-                Some(Name::Directory) | None => state.create(&temporary)?,
-            };
-            state.file(id).truncate(0);
-            state.file(id).write(0, bytes);
-            state.record("write", &temporary);
-            if durable {
-                state.file(id).sync();
-                state.record("sync", &temporary);
-            }
-            state.change(vec![(temporary, None), (path.to_owned(), Some(Name::File(id)))]);
-            state.record("rename to", path);
-            if durable {
-                state.sync_folder(parent(path));
-            }
-            Ok(())
-        })
+        let mut state = lock(&self.shared);
+        state.check(Operation::Change, path)?;
+        if state.capacity_bytes < u64::MAX && state.used_bytes() + bytes.len() as u64 > state.capacity_bytes {
+            return Err(error(ErrorKind::Full, path, "No space left on device"));
+        }
+        let temporary = format!("{path}.tmp");
+        let id = match state.names.get(&temporary).copied() {
+            Some(Name::File(id)) => id,
+            Some(Name::Directory) | None => state.create(&temporary)?,
+        };
+        state.file(id).truncate(0);
+        state.file(id).write(0, bytes);
+        state.record("write", &temporary);
+        if durable {
+            state.file(id).sync();
+            state.record("sync", &temporary);
+        }
+        state.change(vec![(temporary, None), (path.to_owned(), Some(Name::File(id)))]);
+        state.record("rename to", path);
+        if durable {
+            state.sync_folder(parent(path));
+        }
+        Ok(())
     }
 
     fn boot_id(&self) -> Uuid {
-        let boot = with(&self.shared, |state| state.boot);
+        let boot = lock(&self.shared).boot;
         let mut bytes = [0; 16];
         bytes[8..].copy_from_slice(&boot.to_be_bytes());
         Uuid(bytes)
     }
 
     fn space(&self) -> DiskResult<Space> {
-        with(&self.shared, |state| {
-            let total_bytes = state.capacity_bytes.min(1 << 40);
-            Ok(Space { total_bytes, usable_bytes: total_bytes.saturating_sub(state.used_bytes()) })
-        })
+        let state = lock(&self.shared);
+        let total_bytes = state.capacity_bytes.min(1 << 40);
+        Ok(Space { total_bytes, usable_bytes: total_bytes.saturating_sub(state.used_bytes()) })
     }
 
     fn has_write_backlog(&self) -> bool {
-        with(&self.shared, |state| state.has_write_backlog || state.is_congested)
+        let state = lock(&self.shared);
+        state.has_write_backlog || state.is_congested
     }
 
     fn is_congested(&self) -> bool {
-        with(&self.shared, |state| state.is_congested)
+        lock(&self.shared).is_congested
     }
 
     fn files_too_many(&self) -> usize {
-        match with(&self.shared, |state| state.open_files_max) {
+        let open_files_max = lock(&self.shared).open_files_max;
+        match open_files_max {
             usize::MAX => 0,
             most => self.open_files().saturating_sub(most),
         }
@@ -667,47 +654,45 @@ impl Disk for MemoryDisk {
 
 impl DiskFile for MemoryFile {
     fn write_at(&self, position: u64, pieces: &[&[u8]]) -> DiskResult<()> {
-        with(&self.shared, |state| {
-            state.counts.writes += 1;
-            let bytes = pieces.concat();
-            assert!(!bytes.is_empty(), "a write of nothing to {}: systems differ in what they make of it", self.path);
-            let at = index(position);
-            if let Err((error, torn)) = state.fault(Operation::Write, &self.path) {
-                state.file(self.id).write(at, &bytes[..torn.min(bytes.len())]);
-                return Err(error);
-            }
-            let grows = (at + bytes.len()).saturating_sub(state.file(self.id).live.len()) as u64;
-            let free_bytes = state.free_bytes();
-            if grows > free_bytes {
-                let fits = bytes.len() - index(grows - free_bytes);
-                state.file(self.id).write(at, &bytes[..fits]);
-                return Err(error(ErrorKind::Full, &self.path, "No space left on device"));
-            }
-            state.file(self.id).write(at, &bytes);
-            state.record("write", &self.path);
-            Ok(())
-        })
+        let mut state = lock(&self.shared);
+        state.counts.writes += 1;
+        let bytes = pieces.concat();
+        assert!(!bytes.is_empty(), "a write of nothing to {}: systems differ in what they make of it", self.path);
+        let at = index(position);
+        if let Err((error, torn)) = state.fault(Operation::Write, &self.path) {
+            state.file(self.id).write(at, &bytes[..torn.min(bytes.len())]);
+            return Err(error);
+        }
+        let grows = (at + bytes.len()).saturating_sub(state.file(self.id).live.len()) as u64;
+        let free_bytes = state.free_bytes();
+        if grows > free_bytes {
+            let fits = bytes.len() - index(grows - free_bytes);
+            state.file(self.id).write(at, &bytes[..fits]);
+            return Err(error(ErrorKind::Full, &self.path, "No space left on device"));
+        }
+        state.file(self.id).write(at, &bytes);
+        state.record("write", &self.path);
+        Ok(())
     }
 
     fn read_at(&self, position: u64, into: &mut [u8]) -> DiskResult<usize> {
-        with(&self.shared, |state| {
-            state.check(Operation::Read, &self.path)?;
-            state.counts.reads += 1;
-            let file = state.file(self.id);
-            let start = index(position).min(file.live.len());
-            let count = into.len().min(file.live.len() - start);
-            into[..count].copy_from_slice(&file.live[start..start + count]);
-            file.cold = false;
-            Ok(count)
-        })
+        let mut state = lock(&self.shared);
+        state.check(Operation::Read, &self.path)?;
+        state.counts.reads += 1;
+        let file = state.file(self.id);
+        let start = index(position).min(file.live.len());
+        let count = into.len().min(file.live.len() - start);
+        into[..count].copy_from_slice(&file.live[start..start + count]);
+        file.cold = false;
+        Ok(count)
     }
 
     fn is_cached(&self, _position: u64, _length: u64) -> bool {
-        with(&self.shared, |state| !state.file(self.id).cold)
+        !lock(&self.shared).file(self.id).cold
     }
 
     fn doubt(&self) {
-        with(&self.shared, |state| state.file(self.id).cold = true);
+        lock(&self.shared).file(self.id).cold = true;
     }
 
     fn is_in_doubt(&self) -> bool {
@@ -715,46 +700,42 @@ impl DiskFile for MemoryFile {
     }
 
     fn warm(&self, _position: u64, length: u64) -> DiskResult<()> {
-        with(&self.shared, |state| {
-            state.check(Operation::Read, &self.path)?;
-            state.file(self.id).cold = false;
-            state.warmed_bytes += length;
-            Ok(())
-        })
+        let mut state = lock(&self.shared);
+        state.check(Operation::Read, &self.path)?;
+        state.file(self.id).cold = false;
+        state.warmed_bytes += length;
+        Ok(())
     }
 
     fn length(&self) -> DiskResult<u64> {
-        with(&self.shared, |state| Ok(state.file(self.id).live.len() as u64))
+        Ok(lock(&self.shared).file(self.id).live.len() as u64)
     }
 
     fn truncate(&self, length: u64) -> DiskResult<()> {
-        with(&self.shared, |state| {
-            state.check(Operation::Change, &self.path)?;
-            state.file(self.id).truncate(index(length));
-            state.record("truncate", &self.path);
-            Ok(())
-        })
+        let mut state = lock(&self.shared);
+        state.check(Operation::Change, &self.path)?;
+        state.file(self.id).truncate(index(length));
+        state.record("truncate", &self.path);
+        Ok(())
     }
 
     fn preallocate(&self, length: u64) -> DiskResult<()> {
-        with(&self.shared, |state| {
-            state.check(Operation::Change, &self.path)?;
-            let grows = length.saturating_sub(state.file(self.id).live.len() as u64);
-            if grows > state.free_bytes() {
-                return Err(error(ErrorKind::Full, &self.path, "No space left on device"));
-            }
-            Ok(())
-        })
+        let mut state = lock(&self.shared);
+        state.check(Operation::Change, &self.path)?;
+        let grows = length.saturating_sub(state.file(self.id).live.len() as u64);
+        if grows > state.free_bytes() {
+            return Err(error(ErrorKind::Full, &self.path, "No space left on device"));
+        }
+        Ok(())
     }
 
     fn sync(&self) -> DiskResult<()> {
-        with(&self.shared, |state| {
-            state.check(Operation::Sync, &self.path)?;
-            state.counts.syncs += 1;
-            state.file(self.id).sync();
-            state.record("sync", &self.path);
-            Ok(())
-        })
+        let mut state = lock(&self.shared);
+        state.check(Operation::Sync, &self.path)?;
+        state.counts.syncs += 1;
+        state.file(self.id).sync();
+        state.record("sync", &self.path);
+        Ok(())
     }
 }
 
