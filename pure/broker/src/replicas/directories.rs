@@ -7,6 +7,7 @@
 //! replica that fails is reported as being in no directory, with the same effect. While a directory is missing at
 //! startup, no replica that might be in it is created again.
 
+use crate::context::Context;
 use crate::interface::metrics::{DirectoryMetrics, HealthIssue};
 use crate::log_dir::{CheckpointRow, Directory, replica_dirs};
 use log::{Disk, DiskError, DiskResult, DynDisk, ErrorKind};
@@ -134,4 +135,10 @@ impl Directories {
             HealthIssue::hinders("failed_directory", text)
         })
     }
+}
+
+/// The directory that the metadata assigns this node's replica to. Zero if unassigned.
+pub(super) fn assigned(context: &Context, partition: TopicPartition) -> Uuid {
+    let directory = context.image.partition(partition).and_then(|state| state.directory(context.node.id));
+    directory.filter(|directory| !context.image.is_unassigned(*directory)).unwrap_or(Uuid::ZERO)
 }

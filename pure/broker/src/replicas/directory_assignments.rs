@@ -3,9 +3,8 @@
 use crate::context::{Context, Deadline};
 use crate::interface::Level;
 use crate::interface::operation::Outcome;
-use crate::replicas::directories::Directories;
-use crate::replicas::directory_moves::Move;
-use crate::replicas::placement::assigned;
+use crate::replicas::directories::{Directories, assigned};
+use crate::replicas::futures::Move;
 use crate::replicas::state::{Cause, Missing};
 use crate::replicas::table::Table;
 use metadata::MetadataVersion;

@@ -8,119 +8,25 @@
 use crate::context::{Context, Deadline};
 use crate::interface::job::{Job, JobFor};
 use crate::interface::log_swap::{Swap, Swapping};
-use crate::interface::operation::{Outcome, PartitionOp, ReplyTo};
+use crate::interface::operation::Outcome;
 use crate::interface::repair::{RepairJob, ScrubRequest};
 use crate::interface::{Level, Message};
 use crate::log_dir::{CheckpointRow, METADATA_DIR, replica_dirs};
 use crate::replicas::deletion::{deleted_name, remove_replica_dir};
 use crate::replicas::directory_assignments::is_assigned_to;
-use crate::replicas::futures::Future;
+use crate::replicas::futures::{Future, Move, Stage};
 use crate::replicas::state::{Cause, State};
 use crate::replicas::{Event, Replicas};
 use bytes::Bytes;
 use log::repair::{Progress, ScrubCursor, Scrubbed};
 use log::{Disk, DiskError, Identity, Log, Synced};
 use replica::Replica;
-use std::sync::Arc;
 use types::{ErrorCode, Offset, TopicPartition};
 
 /// The size of one read from the current replica.
 const COPY_BYTES: u32 = 1 << 20;
 /// The retry interval of a throttled move.
 const THROTTLE_RETRY_MS: u64 = 100;
-
-/// The copy continues in every stage but the first, the last and `Scrubbing`.
-enum Stage {
-    /// The copy is from an earlier run, so it may be damaged, or have records whose tombstone or abort marker is gone by now. It
-    /// starts over, but not while the metadata names its directory: a start that lacks the original would take it for complete.
-    Resumed,
-    Copying,
-    /// The copy has caught up and is synced. It is read back, because the original may be the only intact one.
-    Scrubbing(ScrubCursor),
-    Scrubbed,
-    /// Most of the copy is synced, so the final sync is short. The destination must store its offsets before the source forgets
-    /// them, or a crash could bring deleted records back.
-    Checkpointing,
-    Checkpointed,
-    /// The copy has caught up, and the new directory is assigned before the swap. A start that lacks the old directory then knows
-    /// that the replica may be in the new one, and a start that lacks the new one still finds all of it in the old.
-    Assigning,
-    /// The controller has confirmed the new directory. The image alone does not prove that: after a restart or a cancelled move,
-    /// a request for the old directory may be in flight.
-    Confirmed,
-    /// The directories are being renamed, and these operations wait for that.
-    Swapping(Vec<(PartitionOp, ReplyTo)>),
-}
-
-pub(super) struct Move {
-    /// Distinguishes the moves of one partition, so that the jobs of an earlier move are discarded.
-    id: u64,
-    future: Future,
-    /// `None` while it is being opened.
-    log: Option<Log>,
-    has_job: bool,
-    stage: Stage,
-}
-
-impl Move {
-    pub fn destination(&self) -> usize {
-        self.future.stored.directory
-    }
-
-    pub fn log(&self) -> Option<&Log> {
-        self.log.as_ref()
-    }
-
-    pub fn has_caught_up(&self) -> bool {
-        matches!(self.stage, Stage::Assigning | Stage::Confirmed | Stage::Swapping(_))
-    }
-
-    pub fn awaits_confirmation(&self) -> bool {
-        matches!(self.stage, Stage::Assigning)
-    }
-
-    /// The controller has assigned the replica to the destination, or to another directory.
-    pub fn confirm(&mut self, is_destination: bool) {
-        if matches!(self.stage, Stage::Assigning | Stage::Confirmed) {
-            self.stage = if is_destination { Stage::Confirmed } else { Stage::Assigning };
-        }
-    }
-
-    pub fn is_swapping(&self) -> bool {
-        matches!(self.stage, Stage::Swapping(_))
-    }
-
-    /// The queue that operations must wait in, during the swap.
-    pub fn parked(&mut self) -> Option<&mut Vec<(PartitionOp, ReplyTo)>> {
-        if let Stage::Swapping(parked) = &mut self.stage { Some(parked) } else { None }
-    }
-
-    pub fn set_config(&mut self, config: &Arc<log::Config>) {
-        self.log.iter_mut().for_each(|log| log.set_config(config.clone()));
-    }
-
-    pub fn stop(&mut self) -> Result<(), log::Error> {
-        self.log.iter_mut().try_for_each(Log::stop)
-    }
-
-    /// The row of the future replica. It has the log start offset of `current`, which its own log adopts only between jobs.
-    pub fn row(&self, current: &Replica) -> CheckpointRow {
-        let Some(log) = &self.log else { return self.future.stored.clone() };
-        let start = current.checkpoint_offsets().map_or(log.start_offset(), |offsets| offsets.log_start_offset);
-        CheckpointRow {
-            recovery_point: log.synced_offset(),
-            log_start_offset: start.min(log.end_offset()).max(log.start_offset()),
-            high_watermark: current.high_watermark(),
-            cleaned_to: log.cleaned_synced(),
-            ..self.future.stored.clone()
-        }
-    }
-
-    /// Stops copying, and keeps what is there.
-    pub fn suspend(self, current: &Replica) -> Future {
-        Future { stored: self.row(current), ..self.future }
-    }
-}
 
 impl Replicas {
     pub(crate) fn prefer_directory(&mut self, partition: TopicPartition, directory: usize) {

@@ -1,4 +1,4 @@
-//! Finds the future replicas of moves that an earlier run did not finish, and decides which of them can be used.
+//! Future replicas: the copies of running moves, and those that an earlier run did not finish.
 //!
 //! If the original is missing, the copy replaces it only if it had caught up, if the operator gives up the only
 //! replica, or if elections do not compare logs and no other replica is in sync. A copy that cannot be used becomes a
@@ -6,12 +6,15 @@
 
 use crate::context::Context;
 use crate::interface::Level;
+use crate::interface::operation::{PartitionOp, ReplyTo};
 use crate::log_dir::{CheckpointRow, Freshness, replica_dirs};
-use crate::replicas::directories::Directories;
-use crate::replicas::placement::assigned;
+use crate::replicas::directories::{Directories, assigned};
 use crate::replicas::strays::Strays;
-use log::Disk;
+use log::repair::ScrubCursor;
+use log::{Disk, Log};
+use replica::Replica;
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use types::{Text, TopicPartition};
 
 /// A future replica that is not being copied to.
@@ -58,6 +61,95 @@ impl Future {
             format!("{name} is missing; replaced it with {}, which may be incomplete", self.dir_name),
         );
         Some(self.stored)
+    }
+}
+
+/// The copy continues in every stage but the first, the last and `Scrubbing`.
+pub(super) enum Stage {
+    /// The copy is from an earlier run, so it may be damaged, or have records whose tombstone or abort marker is gone by now. It
+    /// starts over, but not while the metadata names its directory: a start that lacks the original would take it for complete.
+    Resumed,
+    Copying,
+    /// The copy has caught up and is synced. It is read back, because the original may be the only intact one.
+    Scrubbing(ScrubCursor),
+    Scrubbed,
+    /// Most of the copy is synced, so the final sync is short. The destination must store its offsets before the source forgets
+    /// them, or a crash could bring deleted records back.
+    Checkpointing,
+    Checkpointed,
+    /// The copy has caught up, and the new directory is assigned before the swap. A start that lacks the old directory then knows
+    /// that the replica may be in the new one, and a start that lacks the new one still finds all of it in the old.
+    Assigning,
+    /// The controller has confirmed the new directory. The image alone does not prove that: after a restart or a cancelled move,
+    /// a request for the old directory may be in flight.
+    Confirmed,
+    /// The directories are being renamed, and these operations wait for that.
+    Swapping(Vec<(PartitionOp, ReplyTo)>),
+}
+
+pub(super) struct Move {
+    /// Distinguishes the moves of one partition, so that the jobs of an earlier move are discarded.
+    pub id: u64,
+    pub future: Future,
+    /// `None` while it is being opened.
+    pub log: Option<Log>,
+    pub has_job: bool,
+    pub stage: Stage,
+}
+
+impl Move {
+    pub fn destination(&self) -> usize {
+        self.future.stored.directory
+    }
+
+    pub fn has_caught_up(&self) -> bool {
+        matches!(self.stage, Stage::Assigning | Stage::Confirmed | Stage::Swapping(_))
+    }
+
+    pub fn awaits_confirmation(&self) -> bool {
+        matches!(self.stage, Stage::Assigning)
+    }
+
+    /// The controller has assigned the replica to the destination, or to another directory.
+    pub fn confirm(&mut self, is_destination: bool) {
+        if matches!(self.stage, Stage::Assigning | Stage::Confirmed) {
+            self.stage = if is_destination { Stage::Confirmed } else { Stage::Assigning };
+        }
+    }
+
+    pub fn is_swapping(&self) -> bool {
+        matches!(self.stage, Stage::Swapping(_))
+    }
+
+    /// The queue that operations must wait in, during the swap.
+    pub fn parked(&mut self) -> Option<&mut Vec<(PartitionOp, ReplyTo)>> {
+        if let Stage::Swapping(parked) = &mut self.stage { Some(parked) } else { None }
+    }
+
+    pub fn set_config(&mut self, config: &Arc<log::Config>) {
+        self.log.iter_mut().for_each(|log| log.set_config(config.clone()));
+    }
+
+    pub fn stop(&mut self) -> Result<(), log::Error> {
+        self.log.iter_mut().try_for_each(Log::stop)
+    }
+
+    /// The row of the future replica. It has the log start offset of `current`, which its own log adopts only between jobs.
+    pub fn row(&self, current: &Replica) -> CheckpointRow {
+        let Some(log) = &self.log else { return self.future.stored.clone() };
+        let start = current.checkpoint_offsets().map_or(log.start_offset(), |offsets| offsets.log_start_offset);
+        CheckpointRow {
+            recovery_point: log.synced_offset(),
+            log_start_offset: start.min(log.end_offset()).max(log.start_offset()),
+            high_watermark: current.high_watermark(),
+            cleaned_to: log.cleaned_synced(),
+            ..self.future.stored.clone()
+        }
+    }
+
+    /// Stops copying, and keeps what is there.
+    pub fn suspend(self, current: &Replica) -> Future {
+        Future { stored: self.row(current), ..self.future }
     }
 }
 

@@ -7,14 +7,16 @@ use crate::interface::repair::ScrubRequest;
 use crate::interface::{Level, LogFields, Message};
 use crate::log_dir::{CheckpointRow, Freshness, METADATA_DIR, replica_dirs};
 use crate::replicas::deletion::remove_replica_dir;
+use crate::replicas::directories::assigned;
 use crate::replicas::futures::Future;
+use crate::replicas::log_config::is_uploaded;
 use crate::replicas::metadata_updates::{Placed, placed_one};
-use crate::replicas::placement::{assigned, evidence_of_loss, is_only_replica};
-use crate::replicas::repair::{Origin, is_uploaded, may_serve_damaged};
-use crate::replicas::state::{Cause, Loading, Missing, Offline, State, current_row};
+use crate::replicas::placement::{evidence_of_loss, is_only_replica};
+use crate::replicas::repair::{Origin, can_repair, may_serve_damaged};
+use crate::replicas::state::{Cause, Loading, Missing, Offline, State, committed_offset, current_row};
 use crate::replicas::{Event, Phase, Replicas, retention_pause};
 use log::{Disk, Evidence, Identity, Log, Recovery, Report, Summary, Trust};
-use metadata::{names, upgrade};
+use metadata::names;
 use replica::Replica;
 use types::{ErrorCode, Offset, TopicPartition, Uuid};
 
@@ -533,19 +535,6 @@ impl Replicas {
             remove_replica_dir(context, &self.directories, (directory, &name), partition);
             self.reconcile(context, partition);
         }
-    }
-}
-
-pub(super) fn can_repair(context: &Context) -> bool {
-    context.image.require(upgrade::REPLICA_REPAIR).is_ok()
-}
-
-/// The offset below which a log had committed records that must still exist. A row without a summary may be that of an earlier topic.
-pub(super) fn committed_offset(row: &CheckpointRow, trust: Trust) -> Offset {
-    match trust {
-        _ if row.summary.is_none() => Offset::ZERO,
-        Trust::PowerLost => row.high_watermark.min(row.recovery_point),
-        Trust::Stopped | Trust::Killed => row.high_watermark,
     }
 }
 

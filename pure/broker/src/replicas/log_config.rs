@@ -101,6 +101,10 @@ pub(crate) fn remote_config(name: &str, topic: &TopicConfig) -> RemoteConfig {
     }
 }
 
+pub(super) fn is_uploaded(config: &log::Config) -> bool {
+    config.remote.uploads || config.remote.is_tiered
+}
+
 fn codec(compression: Compression) -> Option<(Codec, i32)> {
     match compression {
         Compression::Producer => None,

@@ -44,10 +44,6 @@ impl Replicas {
         self.producer_memory.counts(context)
     }
 
-    pub(crate) fn stray_paths(&self) -> Vec<String> {
-        self.strays.paths(&self.directories).collect()
-    }
-
     /// The current replicas, and then the future ones.
     pub(crate) fn partition_sizes(&self) -> Vec<ReplicaSize> {
         let current = |(partition, entry): (TopicPartition, &Entry)| {
@@ -64,7 +60,8 @@ impl Replicas {
         };
         let future = |partition: TopicPartition| {
             let (entry, moving) = self.table.get(partition).zip(self.table.peek_move(partition))?;
-            let (log, end) = (moving.log()?, entry.state().replica()?.log().map_or(Offset::ZERO, Log::end_offset));
+            let (log, end) =
+                (moving.log.as_ref()?, entry.state().replica()?.log().map_or(Offset::ZERO, Log::end_offset));
             let (directory, size_bytes, lag) =
                 (moving.destination(), log.size_bytes(), end.minus(log.end_offset()).max(0));
             Some(ReplicaSize { directory, size_bytes, lag, is_future: true, ..current((partition, entry))? })

@@ -20,7 +20,6 @@ pub(crate) mod log_config;
 mod log_reports;
 mod metadata_updates;
 mod metrics;
-mod obsolete_strays;
 mod partition_map;
 mod partition_memory;
 mod partitions;
@@ -88,7 +87,7 @@ pub(crate) struct Replicas {
     scrubber: Scrubber,
     repairs: Repairs,
     pub space: DiskSpace,
-    strays: Strays,
+    pub strays: Strays,
     configs: Configs,
     unapplied: Unapplied,
     work: Work,

@@ -7,12 +7,12 @@
 
 use crate::context::Context;
 use crate::log_dir::{CheckpointRow, Freshness, METADATA_DIR, replica_dirs};
-use crate::replicas::directories::Directories;
+use crate::replicas::directories::{Directories, assigned};
 use crate::replicas::metadata_updates::Placed;
 use crate::replicas::table::Table;
 use log::{Disk, Trust};
 use std::collections::BTreeMap;
-use types::{Offset, TopicId, TopicPartition, Uuid};
+use types::{Offset, TopicId, TopicPartition};
 
 /// The requested log directories of partitions that are in the image but not hosted here yet.
 #[derive(Default)]
@@ -68,15 +68,6 @@ fn emptiest(context: &Context, directories: &Directories, table: &Table) -> usiz
         .filter(|directory| directories[*directory].takes_replicas)
         .min_by_key(load)
         .unwrap_or(METADATA_DIR)
-}
-
-/// The directory that the metadata assigns this node's replica to. Zero if unassigned.
-pub(super) fn assigned(context: &Context, partition: TopicPartition) -> Uuid {
-    let directory = context.image.partition(partition).and_then(|state| {
-        let at = state.replicas.iter().position(|id| *id == context.node.id)?;
-        state.directories.get(at).copied()
-    });
-    directory.filter(|directory| !context.image.is_unassigned(*directory)).unwrap_or(Uuid::ZERO)
 }
 
 /// Whether no other broker has a copy. A replica that a reassignment is adding has none yet.

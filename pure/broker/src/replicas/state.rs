@@ -11,11 +11,11 @@
 
 use crate::interface::operation::{PartitionOp, ReplyTo};
 use crate::log_dir::{CheckpointRow, Freshness};
-use crate::replicas::directory_moves::Move;
-use crate::replicas::futures::Future;
-use crate::replicas::repair::Repair;
+use crate::replicas::futures::{Future, Move};
+use crate::replicas::repair::attempt::Repair;
+use log::Trust;
 use replica::{CheckpointOffsets, Completeness, Replica};
-use types::{Instant, Text, TopicPartition};
+use types::{Instant, Offset, Text, TopicPartition};
 
 pub(super) enum State {
     /// The directory of a deleted topic still has its name. Another shard is removing that.
@@ -158,4 +158,13 @@ pub(super) fn current_row(
         segments: replica.segment_list(),
         ..CheckpointRow::empty(directory, topic.clone(), partition)
     })
+}
+
+/// The offset below which a log had committed records that must still exist. A row without a summary may be that of an earlier topic.
+pub(super) fn committed_offset(row: &CheckpointRow, trust: Trust) -> Offset {
+    match trust {
+        _ if row.summary.is_none() => Offset::ZERO,
+        Trust::PowerLost => row.high_watermark.min(row.recovery_point),
+        Trust::Stopped | Trust::Killed => row.high_watermark,
+    }
 }

@@ -3,9 +3,9 @@
 use crate::interface::operation::{PartitionOp, ReplyTo};
 use crate::log_dir::CheckpointRow;
 use crate::replicas::activity::{Activity, Schedule};
-use crate::replicas::directory_moves::Move;
+use crate::replicas::futures::Move;
 use crate::replicas::partition_map::PartitionMap;
-use crate::replicas::repair::Repair;
+use crate::replicas::repair::attempt::Repair;
 use crate::replicas::state::{Cause, State};
 use replica::Replica;
 use std::collections::{BTreeMap, BTreeSet};

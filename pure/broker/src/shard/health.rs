@@ -100,7 +100,7 @@ impl Shard {
             fetch_sessions: self.fetch_sessions.count(),
             fetch_session_evictions: self.fetch_sessions.evictions(),
             fetchers: self.replication.fetcher_metrics(),
-            strays: self.replicas.stray_paths(),
+            strays: self.replicas.strays.paths(&self.replicas.directories).collect(),
             is_control_shard: self.context.is_control_shard(),
             busy_us: 0,
             image: is_first.then(|| image.clone()),

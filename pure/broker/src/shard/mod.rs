@@ -24,7 +24,6 @@ pub(crate) mod share_state;
 mod shareable_settings;
 mod shutdown;
 mod stop_check;
-mod strays;
 pub(crate) mod topic_deletion;
 mod topics;
 mod uploads;

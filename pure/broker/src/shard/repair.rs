@@ -1,16 +1,22 @@
-//! Sends the requests of repairs to other brokers and the reports of logs to the controller, and routes their results.
+//! Sends the requests of repairs and stray checks to other brokers and the reports of logs to the controller, and routes
+//! their results.
 
 use crate::interface::job::JobFor;
 use crate::interface::operation::{Outcome, ShardOp};
 use crate::interface::repair::{PeerRequest, PeerRequestKind, PeerResponse, RepairDone, ScrubRequest, ScrubState};
 use crate::interface::rpc::{Rpc, RpcChannel};
+use crate::interface::strays::StrayRequest;
 use crate::shard::Shard;
 use log::repair::{Anchor, Neighbors, Salvaged, Wanted};
-use types::{ErrorCode, LeaderEpoch, Offset, Text, TopicPartition};
+use types::{ErrorCode, LeaderEpoch, NodeId, Offset, TopicPartition};
+use wire::offset_for_leader_epoch_request::{OffsetForLeaderPartition, OffsetForLeaderTopic};
 use wire::scrub_replicas_request::ScrubbedTopic;
-use wire::{Call, ReadReplicaRequest, ReadReplicaResponse, ScrubReplicasRequest, ScrubReplicasResponse};
+use wire::{
+    Call, OffsetForLeaderEpochRequest, OffsetForLeaderEpochResponse, ReadReplicaRequest, ReadReplicaResponse,
+    ScrubReplicasRequest, ScrubReplicasResponse,
+};
 
-pub(super) const TIMEOUT_MS: u64 = 10_000;
+const TIMEOUT_MS: u64 = 10_000;
 
 impl Shard {
     pub(super) fn drive_repairs(&mut self) {
@@ -19,35 +25,80 @@ impl Shard {
                 shard.replicas.logs_reported(&mut shard.context, outcome);
             });
         }
-        for request in self.replicas.drive_repairs(&mut self.context).into_iter().chain(self.replication.take_scrubs())
-        {
-            let topic = self.context.image.topic(request.partition.topic).map(|topic| topic.name.clone());
-            match &request.kind {
+        let requests = self.replicas.drive_repairs(&mut self.context);
+        for PeerRequest { to, partition, id, kind } in requests.into_iter().chain(self.replication.take_scrubs()) {
+            let respond = move |shard: &mut Shard, response: Option<PeerResponse>| {
+                let Some(id) = id else { return };
+                let response = response.unwrap_or(PeerResponse::Failed);
+                shard.replicas.on_peer_response(&mut shard.context, partition, id, &response);
+            };
+            match kind {
                 PeerRequestKind::Read(wanted) => {
-                    let anchor = wanted.anchor;
-                    self.send_to_peer(&request, &read(request.partition, wanted), move |it| salvaged(it, anchor));
-                }
-                PeerRequestKind::Scrub(wanted) => {
-                    self.send_to_peer(&request, &scrub(topic.unwrap_or_default(), request.partition, *wanted), |it| {
-                        scrubbed(&it)
+                    let (request, anchor) = (read(partition, &wanted), wanted.anchor);
+                    self.send_to_peer(to, (&request, 0), move |shard, response| {
+                        respond(shard, response.map(|it| salvaged(it, anchor)));
                     });
                 }
+                PeerRequestKind::Scrub(request) => self.send_scrub(to, partition, request, move |shard, state| {
+                    respond(shard, state.map(PeerResponse::Scrub));
+                }),
             }
         }
     }
 
+    pub(super) fn check_strays(&mut self) {
+        match self.replicas.strays.check(&mut self.context, &self.replicas.directories) {
+            None => {}
+            Some(StrayRequest::EpochEnd { leader, partition, epoch, current_epoch }) => {
+                let partitions = vec![OffsetForLeaderPartition {
+                    partition: partition.partition.0,
+                    current_leader_epoch: current_epoch.0,
+                    leader_epoch: epoch.0,
+                    ..Default::default()
+                }];
+                let topic = self.topic_name(partition.topic).unwrap_or_default();
+                let topics = vec![OffsetForLeaderTopic { topic, partitions, ..Default::default() }];
+                let request = OffsetForLeaderEpochRequest { topics, ..Default::default() };
+                self.send_to_peer(leader, (&request, 4), |shard, response| {
+                    let end = response.as_ref().and_then(epoch_end);
+                    shard.replicas.strays.epoch_ended(&mut shard.context, &shard.replicas.directories, end);
+                });
+            }
+            Some(StrayRequest::Scrub { node, partition, request }) => {
+                self.send_scrub(node, partition, request, |shard, state| {
+                    shard.replicas.strays.scrubbed(&mut shard.context, state);
+                });
+            }
+        }
+    }
+
+    /// `then` gets `None` if the request has failed, or the replica is damaged.
+    fn send_scrub(
+        &mut self,
+        to: NodeId,
+        partition: TopicPartition,
+        request: ScrubRequest,
+        then: impl FnOnce(&mut Shard, Option<ScrubState>) + Send + 'static,
+    ) {
+        let name = self.topic_name(partition.topic).unwrap_or_default();
+        let request = ScrubReplicasRequest {
+            max_age_ms: i64::try_from(request.max_age_ms).unwrap_or(i64::MAX),
+            start_offset: request.from.0,
+            topics: vec![ScrubbedTopic { name, partitions: vec![partition.partition.0], ..Default::default() }],
+            ..Default::default()
+        };
+        self.send_to_peer(to, (&request, 0), move |shard, response| then(shard, response.as_ref().and_then(scrubbed)));
+    }
+
     fn send_to_peer<C: Call>(
         &mut self,
-        &PeerRequest { to, partition, id, .. }: &PeerRequest,
-        request: &C,
-        convert: impl FnOnce(C::Response) -> PeerResponse + Send + 'static,
+        to: NodeId,
+        (request, version): (&C, i16),
+        then: impl FnOnce(&mut Shard, Option<C::Response>) + Send + 'static,
     ) {
-        let respond = move |shard: &mut Shard, response: PeerResponse| {
-            id.into_iter().for_each(|id| shard.replicas.on_peer_response(&mut shard.context, partition, id, &response));
-        };
-        let Some(to) = &self.context.broker_address(to) else { return respond(self, PeerResponse::Failed) };
-        let rpc = Rpc { to, channel: RpcChannel::Repair, version: 0, request, timeout_ms: TIMEOUT_MS };
-        self.send_rpc(&rpc, move |shard, result| respond(shard, result.map_or(PeerResponse::Failed, convert)));
+        let Some(to) = &self.context.broker_address(to) else { return then(self, None) };
+        let rpc = Rpc { to, channel: RpcChannel::Repair, version, request, timeout_ms: TIMEOUT_MS };
+        self.send_rpc(&rpc, move |shard, result| then(shard, result.ok()));
     }
 
     pub(super) fn repair_job_done(&mut self, target: &JobFor, done: RepairDone) {
@@ -79,7 +130,9 @@ impl Shard {
                     .done
                     .push((*to, result.map_or_else(failed, |salvaged| Outcome::Salvaged(Box::new(salvaged)))));
             }
-            (JobFor::Stray, RepairDone::EndRead(end)) => self.replicas.stray_was_read(&mut self.context, end),
+            (JobFor::Stray, RepairDone::EndRead(end)) => {
+                self.replicas.strays.was_read(&mut self.context, &self.replicas.directories, end)
+            }
             (target, _) => unreachable!("a job for {target:?} ended as another kind"),
         }
     }
@@ -113,18 +166,13 @@ fn salvaged(response: ReadReplicaResponse, offset: Offset) -> PeerResponse {
     })
 }
 
-pub(super) fn scrub(name: Text, partition: TopicPartition, request: ScrubRequest) -> ScrubReplicasRequest {
-    ScrubReplicasRequest {
-        max_age_ms: i64::try_from(request.max_age_ms).unwrap_or(i64::MAX),
-        start_offset: request.from.0,
-        topics: vec![ScrubbedTopic { name, partitions: vec![partition.partition.0], ..Default::default() }],
-        ..Default::default()
-    }
+fn scrubbed(response: &ScrubReplicasResponse) -> Option<ScrubState> {
+    let result = response.topics.first()?.partitions.first().filter(|it| it.error_code.is_ok())?;
+    let states = [ScrubState::Running, ScrubState::Intact, ScrubState::Repaired];
+    states.into_iter().find(|state| *state as i8 == result.state)
 }
 
-pub(super) fn scrubbed(response: &ScrubReplicasResponse) -> PeerResponse {
-    let result = response.topics.first().and_then(|topic| topic.partitions.first()).filter(|it| it.error_code.is_ok());
-    let states = [ScrubState::Running, ScrubState::Intact, ScrubState::Repaired];
-    let state = result.and_then(|result| states.into_iter().find(|state| *state as i8 == result.state));
-    state.map_or(PeerResponse::Failed, PeerResponse::Scrub)
+fn epoch_end(response: &OffsetForLeaderEpochResponse) -> Option<(LeaderEpoch, Offset)> {
+    let result = response.topics.first()?.partitions.first().filter(|it| it.error_code.is_ok())?;
+    Some((LeaderEpoch(result.leader_epoch), Offset(result.end_offset)))
 }

@@ -11,11 +11,12 @@
 //! If a round over all sources leaves a hole, the replica waits and tries again, or is copied anew from a leader that has passed a
 //! scrub and has all records that this replica knew to be committed. An only replica opens with its damage (`unreadable`).
 
+pub(super) mod attempt;
 mod plan;
 mod unreadable;
 
 pub(super) use plan::Origin;
-pub(super) use unreadable::may_serve_damaged;
+pub(super) use unreadable::{can_repair, may_serve_damaged};
 
 use crate::context::{Context, Deadline};
 use crate::interface::Level;
@@ -25,12 +26,12 @@ use crate::interface::operation::{Outcome, ReplyTo};
 use crate::interface::repair::{PeerRequest, PeerResponse, RepairJob};
 use crate::log_dir::{CheckpointRow, Freshness, replica_dirs};
 use crate::replicas::Replicas;
-use crate::replicas::lifecycle::committed_offset;
+use crate::replicas::log_config::is_uploaded;
 use crate::replicas::placement::is_only_replica;
-use crate::replicas::state::{Cause, Loading, Offline, State};
+use crate::replicas::state::{Cause, Loading, Offline, State, committed_offset};
+use attempt::{Repair, Stage};
 use log::repair::{Action, Ending, Salvage, Step, Stepped, Survey, Wanted};
 use log::{Evidence, Identity, Summary, Trust};
-use metadata::Partition;
 use plan::{Next, Plan, Situation};
 use std::collections::{BTreeMap, BTreeSet};
 use std::task::Poll::{self, Pending, Ready};
@@ -55,60 +56,6 @@ pub(super) struct Repairs {
     retry_at: Option<Instant>,
 }
 
-pub(super) struct Repair {
-    pub plan: Plan,
-    /// It could not be loaded with its damage.
-    is_unservable: bool,
-    /// How the files are read.
-    trust: Trust,
-    committed_offset: Offset,
-    /// From before the repair, which may empty the log.
-    summary: Option<log::Summary>,
-    stage: Stage,
-    /// Why the last round ended without a result.
-    waits_for: Option<&'static str>,
-}
-
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Stage {
-    Waiting,
-    /// The job or request with this id is running.
-    Running(u64),
-    Finishing(u64, Ending),
-    /// The log is being opened again.
-    Loading(Ending),
-    /// The log is being opened with its damage.
-    Unrepaired,
-}
-
-impl Repair {
-    /// What it has found, and the offset below which the replica's records were committed.
-    pub fn survey(&self) -> Option<(&Survey, Offset)> {
-        let survey = self.plan.survey.as_ref().filter(|_| !matches!(self.stage, Stage::Finishing(..)))?;
-        Some((survey, self.committed_offset))
-    }
-
-    pub fn is_start_in_doubt(&self) -> bool {
-        matches!(self.plan.origin, Origin::UnconfirmedStart(_))
-    }
-
-    pub fn is_unrepaired(&self) -> bool {
-        self.stage == Stage::Unrepaired
-    }
-
-    /// If a repair has emptied `log`, now or before it was damaged again, tells it which committed records it had.
-    pub fn note_rebuild(&self, state: &Partition, log: &mut log::Log) {
-        let is_current =
-            |survey: &&Survey| survey.epochs().last().is_some_and(|(epoch, _)| *epoch >= state.unclean_epoch);
-        let emptied = self.plan.survey.as_ref().filter(|_| self.stage == Stage::Loading(Ending::Rebuilt));
-        let committed = emptied.filter(is_current).map(|survey| self.committed_offset.min(survey.end_offset()));
-        let earlier = self.summary.map(|summary| summary.committed_before_rebuild(state.unclean_epoch));
-        if let Some(offset) = committed.max(earlier).filter(|offset| *offset > Offset::ZERO) {
-            log.set_rebuilt(offset, state.leader_epoch);
-        }
-    }
-}
-
 impl Repairs {
     pub fn repaired_at(&self, partition: TopicPartition) -> Option<Instant> {
         self.history.get(&partition).map(|(at, _)| *at)
@@ -123,10 +70,6 @@ impl Repairs {
         self.unreadable.remove(&partition);
         self.history.remove(&partition);
     }
-}
-
-pub(super) fn is_uploaded(config: &log::Config) -> bool {
-    config.remote.uploads || config.remote.is_tiered
 }
 
 impl Replicas {

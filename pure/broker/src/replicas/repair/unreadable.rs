@@ -22,15 +22,18 @@ use crate::context::Context;
 use crate::interface::Level;
 use crate::interface::metrics::HealthIssue;
 use crate::replicas::Replicas;
-use crate::replicas::lifecycle::can_repair;
 use crate::replicas::placement::is_only_replica;
 use log::Log;
-use metadata::{GIVEN_UP, names};
+use metadata::{GIVEN_UP, names, upgrade};
 use std::ops::Range;
 use types::{Offset, TopicPartition};
 
 /// The most ranges in a message.
 const NAMED_MAX: usize = 3;
+
+pub(in crate::replicas) fn can_repair(context: &Context) -> bool {
+    context.image.require(upgrade::REPLICA_REPAIR).is_ok()
+}
 
 /// A follower could not copy past the damage, and a coordinator would load a wrong state.
 pub(in crate::replicas) fn may_serve_damaged(context: &Context, partition: TopicPartition) -> bool {

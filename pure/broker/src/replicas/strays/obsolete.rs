@@ -8,14 +8,14 @@
 //! unknown topics always stay, as does one with a quarantined file. So can that of a killed leader, which may have
 //! records beyond the end of its epoch.
 
+use super::{Place, Strays};
 use crate::context::{Context, Deadline};
 use crate::interface::Level;
 use crate::interface::job::{Job, JobFor};
 use crate::interface::repair::{RepairJob, ScrubRequest, ScrubState};
 use crate::interface::strays::{LogEnd, ReadEnd, StrayRequest};
-use crate::replicas::Replicas;
 use crate::replicas::deletion::remove_replica_dir;
-use crate::replicas::strays::Place;
+use crate::replicas::directories::Directories;
 use log::Disk;
 use metadata::balancer::{Mode, Policy};
 use metadata::{Partition, upgrade};
@@ -27,6 +27,9 @@ const POLL_MS_MIN: u64 = 50;
 const POLL_MS_MAX: u64 = 5_000;
 /// A request that is slower than the one before it must not start the scrub again.
 const SCRUB_SLACK_MS: u64 = 10_000;
+
+/// An epoch, and the offset after its last record.
+type EpochEnd = (LeaderEpoch, Offset);
 
 /// It always waits for exactly one timer, job or response.
 #[derive(Default)]
@@ -43,21 +46,21 @@ struct Check {
     state: Partition,
     since: Instant,
     /// The stray's last batch, until the leader has confirmed it.
-    unconfirmed: Option<(LeaderEpoch, Offset)>,
+    unconfirmed: Option<EpochEnd>,
     unscrubbed: Vec<NodeId>,
     bytes: u64,
 }
 
-impl Replicas {
-    /// Continues after `Deadline::Strays`. Pass the response to `stray_epoch_ended` or `stray_scrubbed`.
-    pub(crate) fn check_strays(&mut self, context: &mut Context) -> Option<StrayRequest> {
-        let Some(check) = &self.strays.pass.as_ref().filter(|_| !context.stopping)?.check else {
-            self.begin_stray_check(context);
+impl Strays {
+    /// Continues after `Deadline::Strays`. Pass the response to `epoch_ended` or `scrubbed`.
+    pub fn check(&mut self, context: &mut Context, directories: &Directories) -> Option<StrayRequest> {
+        let Some(check) = &self.pass.as_ref().filter(|_| !context.stopping)?.check else {
+            self.begin_check(context, directories);
             return None;
         };
         let (partition, state) = (check.partition, &check.state);
         let Some(leader) = state.leader.filter(|_| replaced(context, partition) == Some(state)) else {
-            self.end_stray_check(context, 0);
+            self.end_check(context, 0);
             return None;
         };
         if let Some((epoch, _)) = check.unconfirmed {
@@ -69,29 +72,28 @@ impl Replicas {
             return Some(StrayRequest::Scrub { node: *node, partition, request });
         }
         let ((directory, name), bytes) = (check.place.clone(), check.bytes);
-        let path = self.directories.disk(directory).describe(&name);
+        let path = directories.disk(directory).describe(&name);
         context
             .log(Level::Info, format!("deleting the stray replica {path}: the partition's replicas have its records"));
-        remove_replica_dir(context, &self.directories, (directory, &name), partition);
-        self.strays.found.insert((directory, name), None);
+        remove_replica_dir(context, directories, (directory, &name), partition);
+        self.found.insert((directory, name), None);
         // Requested scrubs are not throttled, so this limits what they read on average.
         let rate = context.settings.unsigned(setting!(metadata::balancer::RATE));
-        self.end_stray_check(context, bytes.saturating_mul(1000) / rate.max(1));
+        self.end_check(context, bytes.saturating_mul(1000) / rate.max(1));
         None
     }
 
-    fn begin_stray_check(&mut self, context: &mut Context) {
-        let (strays, directories) = (&mut self.strays, &self.directories);
-        let cursor = strays.pass.take().and_then(|pass| pass.cursor);
-        let mut rest = strays.found.iter().filter(|(place, _)| Some(*place) > cursor.as_ref());
+    fn begin_check(&mut self, context: &mut Context, directories: &Directories) {
+        let cursor = self.pass.take().and_then(|pass| pass.cursor);
+        let mut rest = self.found.iter().filter(|(place, _)| Some(*place) > cursor.as_ref());
         let next = rest.find_map(|(place, partition)| {
             let state = replaced(context, (*partition)?)?;
             let exists = directories.is_online(place.0) && directories.disk(place.0).exists(&place.1);
             exists.then_some((place, (*partition)?, state))
         });
         let Some((place, partition, state)) = next else {
-            if strays.found.values().any(Option::is_some) {
-                strays.pass = Some(Pass::default());
+            if self.found.values().any(Option::is_some) {
+                self.pass = Some(Pass::default());
                 context.set_timer(context.now.at.plus_ms(PASS_MS), Deadline::Strays);
             }
             return;
@@ -100,17 +102,17 @@ impl Replicas {
         let (place, unscrubbed, state) = (place.clone(), state.replicas.clone(), state.clone());
         let (cursor, since) = (Some(place.clone()), context.now.at);
         let check = Check { place, partition, state, since, unconfirmed: None, unscrubbed, bytes: 0 };
-        strays.pass = Some(Pass { cursor, check: Some(check) });
+        self.pass = Some(Pass { cursor, check: Some(check) });
         context.start_job(JobFor::Stray, Job::Repair(Box::new(RepairJob::ReadEnd(job))));
     }
 
-    pub(crate) fn stray_was_read(&mut self, context: &mut Context, end: Result<LogEnd, String>) {
-        let Some(check) = self.stray_check() else { return };
+    pub fn was_read(&mut self, context: &mut Context, directories: &Directories, end: Result<LogEnd, String>) {
+        let Some(check) = self.current() else { return };
         match end {
-            Err(error) => self.keep_stray(context, &format!("it cannot be checked: {error}")),
+            Err(error) => self.keep(context, directories, &format!("it cannot be checked: {error}")),
             // Removing a replica starts a new epoch.
             Ok(end) if end.last.is_some_and(|(epoch, _)| epoch >= check.state.leader_epoch) => {
-                self.keep_stray(context, "it is newer than the cluster's metadata");
+                self.keep(context, directories, "it is newer than the cluster's metadata");
             }
             Ok(end) => {
                 (check.unconfirmed, check.bytes) = (end.last, end.bytes);
@@ -120,22 +122,22 @@ impl Replicas {
     }
 
     /// `None` if the request has failed.
-    pub(crate) fn stray_epoch_ended(&mut self, context: &mut Context, leaders: Option<(LeaderEpoch, Offset)>) {
-        let Some(check) = self.stray_check() else { return };
+    pub fn epoch_ended(&mut self, context: &mut Context, directories: &Directories, leaders: Option<EpochEnd>) {
+        let Some(check) = self.current() else { return };
         match leaders.zip(check.unconfirmed.take()) {
-            None => self.end_stray_check(context, 0),
+            None => self.end_check(context, 0),
             Some(((epoch, end), own)) if epoch == own.0 && end >= own.1 => {
                 context.set_timer(context.now.at, Deadline::Strays)
             }
-            Some(_) => self.keep_stray(context, "it ends with records that the partition does not have"),
+            Some(_) => self.keep(context, directories, "it ends with records that the partition does not have"),
         }
     }
 
     /// `None` if the request has failed, or the replica is damaged.
-    pub(crate) fn stray_scrubbed(&mut self, context: &mut Context, state: Option<ScrubState>) {
-        let Some(check) = self.stray_check() else { return };
+    pub fn scrubbed(&mut self, context: &mut Context, state: Option<ScrubState>) {
+        let Some(check) = self.current() else { return };
         let pause_ms = match state {
-            None => return self.end_stray_check(context, 0),
+            None => return self.end_check(context, 0),
             Some(ScrubState::Running) => (context.now.at.ms_since(check.since) / 4).clamp(POLL_MS_MIN, POLL_MS_MAX),
             Some(ScrubState::Intact | ScrubState::Repaired) => {
                 check.unscrubbed.pop();
@@ -145,22 +147,22 @@ impl Replicas {
         context.set_timer(context.now.at.plus_ms(pause_ms), Deadline::Strays);
     }
 
-    fn stray_check(&mut self) -> Option<&mut Check> {
-        self.strays.pass.as_mut()?.check.as_mut()
+    fn current(&mut self) -> Option<&mut Check> {
+        self.pass.as_mut()?.check.as_mut()
     }
 
     /// Leaves it to the operator.
-    fn keep_stray(&mut self, context: &mut Context, reason: &str) {
-        if let Some(place) = self.stray_check().map(|check| check.place.clone()) {
-            let path = self.directories.disk(place.0).describe(&place.1);
+    fn keep(&mut self, context: &mut Context, directories: &Directories, reason: &str) {
+        if let Some(place) = self.current().map(|check| check.place.clone()) {
+            let path = directories.disk(place.0).describe(&place.1);
             context.log(Level::Warn, format!("keeping the stray replica {path}, because {reason}"));
-            self.strays.found.insert(place, None);
+            self.found.insert(place, None);
         }
-        self.end_stray_check(context, 0);
+        self.end_check(context, 0);
     }
 
-    fn end_stray_check(&mut self, context: &mut Context, pause_ms: u64) {
-        self.strays.pass.iter_mut().for_each(|pass| pass.check = None);
+    fn end_check(&mut self, context: &mut Context, pause_ms: u64) {
+        self.pass.iter_mut().for_each(|pass| pass.check = None);
         context.set_timer(context.now.at.plus_ms(pause_ms), Deadline::Strays);
     }
 }

@@ -1,15 +1,17 @@
 //! Stray replicas: partition directories that the cluster metadata does not assign to this broker, usually because the topic
 //! was deleted or reassigned while the broker was down. They are renamed as Kafka renames them and reported.
-//! `obsolete_strays` deletes those whose records the partition is known to have.
+//! `obsolete` deletes those whose records the partition is known to have.
+
+mod obsolete;
 
 use crate::context::{Context, Deadline};
 use crate::interface::Level;
 use crate::interface::metrics::HealthIssue;
 use crate::log_dir::replica_dirs;
 use crate::replicas::directories::Directories;
-use crate::replicas::obsolete_strays::{PASS_MS, Pass};
 use log::Disk;
 use metadata::names::CLUSTER_METADATA;
+use obsolete::{PASS_MS, Pass};
 use std::collections::BTreeMap;
 use types::{PartitionIndex, ShardId, TopicPartition};
 
@@ -17,14 +19,14 @@ use types::{PartitionIndex, ShardId, TopicPartition};
 const NAMED_MAX: usize = 3;
 
 /// A log directory, and a name in it.
-pub(super) type Place = (usize, String);
+type Place = (usize, String);
 
 #[derive(Default)]
-pub(super) struct Strays {
+pub(crate) struct Strays {
     /// Each with its partition, unless only the operator may delete it.
-    pub found: BTreeMap<Place, Option<TopicPartition>>,
+    found: BTreeMap<Place, Option<TopicPartition>>,
     /// `None` while no stray may become obsolete.
-    pub pass: Option<Pass>,
+    pass: Option<Pass>,
 }
 
 impl Strays {

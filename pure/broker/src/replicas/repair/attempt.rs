@@ -1,0 +1,61 @@
+//! The state of one attempt to repair a replica.
+
+use super::plan::{Origin, Plan};
+use log::Trust;
+use log::repair::{Ending, Survey};
+use metadata::Partition;
+use types::Offset;
+
+pub(in crate::replicas) struct Repair {
+    pub plan: Plan,
+    /// It could not be loaded with its damage.
+    pub(super) is_unservable: bool,
+    /// How the files are read.
+    pub(super) trust: Trust,
+    pub(super) committed_offset: Offset,
+    /// From before the repair, which may empty the log.
+    pub(super) summary: Option<log::Summary>,
+    pub(super) stage: Stage,
+    /// Why the last round ended without a result.
+    pub(super) waits_for: Option<&'static str>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Stage {
+    Waiting,
+    /// The job or request with this id is running.
+    Running(u64),
+    Finishing(u64, Ending),
+    /// The log is being opened again.
+    Loading(Ending),
+    /// The log is being opened with its damage.
+    Unrepaired,
+}
+
+impl Repair {
+    /// What it has found, and the offset below which the replica's records were committed.
+    pub fn survey(&self) -> Option<(&Survey, Offset)> {
+        let survey = self.plan.survey.as_ref().filter(|_| !matches!(self.stage, Stage::Finishing(..)))?;
+        Some((survey, self.committed_offset))
+    }
+
+    pub fn is_start_in_doubt(&self) -> bool {
+        matches!(self.plan.origin, Origin::UnconfirmedStart(_))
+    }
+
+    pub fn is_unrepaired(&self) -> bool {
+        self.stage == Stage::Unrepaired
+    }
+
+    /// If a repair has emptied `log`, now or before it was damaged again, tells it which committed records it had.
+    pub fn note_rebuild(&self, state: &Partition, log: &mut log::Log) {
+        let is_current =
+            |survey: &&Survey| survey.epochs().last().is_some_and(|(epoch, _)| *epoch >= state.unclean_epoch);
+        let emptied = self.plan.survey.as_ref().filter(|_| self.stage == Stage::Loading(Ending::Rebuilt));
+        let committed = emptied.filter(is_current).map(|survey| self.committed_offset.min(survey.end_offset()));
+        let earlier = self.summary.map(|summary| summary.committed_before_rebuild(state.unclean_epoch));
+        if let Some(offset) = committed.max(earlier).filter(|offset| *offset > Offset::ZERO) {
+            log.set_rebuilt(offset, state.leader_epoch);
+        }
+    }
+}
