@@ -403,6 +403,11 @@ impl Context {
         self.out.push(Output::ToShard { to, message });
     }
 
+    /// Requests an early checkpoint, for example so that deleted records stay deleted after a crash.
+    pub fn checkpoint_soon(&mut self) {
+        self.send_to_shard(ShardId(0), Message::CheckpointSoon);
+    }
+
     /// Sends a message to every other shard.
     pub fn broadcast(&mut self, message: impl Fn() -> Message) {
         let me = self.me;

@@ -22,7 +22,6 @@ use crate::replicas::{Event, Replicas};
 use log::Disk;
 use metadata::names;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
-use std::task::Poll::Ready;
 use types::{Instant, TopicPartition};
 
 const POLL_MS: u64 = 2;
@@ -32,7 +31,7 @@ const WAIT_MAX_MS: u64 = 10_000;
 const WARNING_MS: u64 = 10_000;
 
 #[derive(Default)]
-pub(crate) struct Backpressure {
+pub(super) struct Backpressure {
     /// By directory. No queue is empty.
     queues: BTreeMap<usize, VecDeque<Delayed>>,
     /// The queue and the number of each partition's produce requests. Later ones must follow them.
@@ -44,6 +43,8 @@ pub(crate) struct Backpressure {
     delayed_at: BTreeMap<usize, Instant>,
     /// The directories that have been congested without a break since they delayed an append.
     blocked: BTreeMap<usize, Instant>,
+    /// Also counts the requests that wait for schema validation.
+    pub held: HeldMemory,
 }
 
 struct Delayed {
@@ -122,7 +123,7 @@ impl Replicas {
         let left_ms = by.map_or(u64::MAX, |by| by.ms_since(context.now.at) / 2);
         let until = context.now.at.plus_ms(left_ms.min(WAIT_MAX_MS));
         self.backpressure.producing.entry(partition).or_insert((directory, 0)).1 += 1;
-        self.held.add(to, held);
+        self.backpressure.held.add(to, held);
         self.backpressure.push(context, directory, Delayed { partition, request: Some((op, to)), until });
         None
     }
@@ -172,7 +173,7 @@ impl Replicas {
                 queue = kept;
             }
             while let Some(delayed) = queue.pop_front_if(|first| {
-                let is_full = self.held.bytes() > bytes_max && !self.is_closing_files(directory);
+                let is_full = self.backpressure.held.bytes() > bytes_max && !self.is_closing_files(directory);
                 let is_over = context.stopping || first.until <= context.now.at || is_full;
                 is_over || !self.directories.is_congested(directory)
             }) {
@@ -201,11 +202,10 @@ impl Replicas {
             return self.events.push(Event::MayFetch(partition));
         };
         self.backpressure.uncount(partition);
-        self.held.remove(to);
+        self.backpressure.held.remove(to);
         self.apply_now(context, partition);
-        if let Ready(outcome) = self.perform_partition(context, partition, op, to) {
-            context.done.push((to, outcome));
-        }
+        let outcome = self.perform_partition(context, partition, op, to);
+        context.reply(to, outcome);
     }
 
     pub(super) fn congestion_warnings(&self, now: Instant) -> impl Iterator<Item = HealthIssue> {

@@ -11,7 +11,7 @@ use crate::context::Context;
 use crate::interface::metrics::{DirectoryMetrics, HealthIssue};
 use crate::log_dir::{CheckpointRow, Directory, replica_dirs};
 use log::{Disk, DiskError, DiskResult, DynDisk, ErrorKind};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use types::{Text, TopicId, TopicPartition, Uuid};
 
@@ -19,6 +19,8 @@ pub(crate) struct Directories {
     all: Arc<Vec<Directory>>,
     /// Those that were unusable at startup or have failed since.
     failed: BTreeSet<usize>,
+    /// The requested directories of partitions that are in the image but not hosted here yet.
+    pub(super) preferred: BTreeMap<TopicPartition, usize>,
 }
 
 impl std::ops::Index<usize> for Directories {
@@ -32,7 +34,7 @@ impl std::ops::Index<usize> for Directories {
 impl Directories {
     pub(super) fn new(all: Arc<Vec<Directory>>) -> Directories {
         let failed = (0..all.len()).filter(|at| all[*at].disk.is_none()).collect();
-        Directories { all, failed }
+        Directories { all, failed, preferred: BTreeMap::new() }
     }
 
     /// In index order, offline ones included.

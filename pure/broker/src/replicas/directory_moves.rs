@@ -9,7 +9,7 @@ use crate::context::{Context, Deadline};
 use crate::interface::job::{Job, JobFor};
 use crate::interface::log_swap::{Swap, Swapping};
 use crate::interface::operation::Outcome;
-use crate::interface::repair::{RepairJob, ScrubRequest};
+use crate::interface::repair::RepairJob;
 use crate::interface::{Level, Message};
 use crate::log_dir::{CheckpointRow, METADATA_DIR, replica_dirs};
 use crate::replicas::deletion::{deleted_name, remove_replica_dir};
@@ -31,7 +31,7 @@ const THROTTLE_RETRY_MS: u64 = 100;
 impl Replicas {
     pub(crate) fn prefer_directory(&mut self, partition: TopicPartition, directory: usize) {
         if self.table.hosted(partition).is_none() {
-            self.placement.prefer(partition, directory);
+            self.directories.preferred.insert(partition, directory);
         }
     }
 
@@ -64,7 +64,8 @@ impl Replicas {
             State::Moving(_, moving) if moving.destination() == to => return Outcome::Changed,
             State::Online(_) | State::Moving(..) => {}
         }
-        if let Some(text) = self.describe_unreadable(context, partition).filter(|_| entry.directory() != to) {
+        let unreadable = self.repairs.describe_unreadable(context, &self.table, partition);
+        if let Some(text) = unreadable.filter(|_| entry.directory() != to) {
             return Outcome::refused(ErrorCode::KAFKA_STORAGE_ERROR, text);
         }
         let (from, stored) = (entry.directory(), CheckpointRow::empty(to, entry.topic().clone(), partition));
@@ -147,11 +148,6 @@ impl Replicas {
         if error.is_of_disk() {
             self.disk_failed(context, directory, &error.to_string());
         }
-    }
-
-    /// Whether the replica must not be accessed, because its directory is being swapped.
-    pub(crate) fn is_held(&self, partition: TopicPartition) -> bool {
-        self.table.peek_move(partition).is_some_and(Move::is_swapping)
     }
 
     /// Resumes throttled moves.
@@ -268,7 +264,7 @@ impl Replicas {
                 let source = replica.log().map(Log::describe).unwrap_or_default();
                 let message = format!("the source replica {source} is damaged: {message}");
                 self.move_failed(context, partition, &log::Error::Refused { code, message });
-                self.request_scrub(context, partition, ScrubRequest { max_age_ms: 0, from: Offset::ZERO });
+                self.scrub_again(context, partition);
             }
             Ok(Err(error)) => self.move_failed(context, partition, &error),
             Err(error) => {
@@ -401,6 +397,6 @@ impl Replicas {
         let text = format!("moved {} to log directory {}", context.title(partition), self.directories[swap.to].path);
         context.log_about(context.about(partition), Level::Info, text);
         remove_replica_dir(context, &self.directories, (swap.from, &swap.deleted_name), partition);
-        self.checkpoint_soon(context);
+        context.checkpoint_soon();
     }
 }

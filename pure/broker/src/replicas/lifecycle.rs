@@ -3,7 +3,6 @@
 use crate::context::{Context, Deadline};
 use crate::interface::job::{Job, JobFor, Recover};
 use crate::interface::operation::Outcome;
-use crate::interface::repair::ScrubRequest;
 use crate::interface::{Level, LogFields, Message};
 use crate::log_dir::{CheckpointRow, Freshness, METADATA_DIR, replica_dirs};
 use crate::replicas::deletion::remove_replica_dir;
@@ -14,7 +13,7 @@ use crate::replicas::metadata_updates::{Placed, placed_one};
 use crate::replicas::placement::{evidence_of_loss, is_only_replica};
 use crate::replicas::repair::{Origin, can_repair, may_serve_damaged};
 use crate::replicas::state::{Cause, Loading, Missing, Offline, State, committed_offset, current_row};
-use crate::replicas::{Event, Phase, Replicas, retention_pause};
+use crate::replicas::{Event, Phase, Replicas, placement, retention_pause};
 use log::{Disk, Evidence, Identity, Log, Recovery, Report, Summary, Trust};
 use metadata::names;
 use replica::Replica;
@@ -124,7 +123,7 @@ impl Replicas {
         let (partition, is_opening) = (place.partition, self.phase == Phase::Opening);
         // The last run may have ended before it reported where it created a replica, or the source of a move may be offline.
         let is_in_doubt = is_opening && (assigned(context, partition).is_zero() || future.is_some());
-        let directory = match self.placement.choose(context, (&self.directories, &self.table), partition, is_in_doubt) {
+        let directory = match placement::choose(context, (&self.directories, &self.table), partition, is_in_doubt) {
             Ok(directory) => directory,
             Err(offline) => return self.open_in_offline_directory(context, place, offline, future),
         };
@@ -180,14 +179,14 @@ impl Replicas {
             replica.set_replaced();
         }
         self.table.insert(partition, topic, directory, State::Online(replica));
-        self.placement.forget(partition);
+        self.directories.preferred.remove(&partition);
         self.take_role(context, partition);
     }
 
     fn begin_offline(&mut self, context: &mut Context, place: Placed, directory: usize, offline: Offline) {
         log_offline(context, &place, offline.replica.offline_reason(), "");
         self.table.insert(place.partition, place.topic, directory, State::Offline(Box::new(offline)));
-        self.placement.forget(place.partition);
+        self.directories.preferred.remove(&place.partition);
         self.take_role(context, place.partition);
     }
 
@@ -293,11 +292,11 @@ impl Replicas {
                 }
                 self.table.insert(partition, place.topic, directory, State::Online(replica));
                 future.into_iter().for_each(|future| self.resume_move(context, future));
-                let has_new_damage = self.note_unreadable(context, partition);
+                let has_new_damage = self.repairs.note_unreadable(context, &self.table, partition);
                 repair.into_iter().for_each(|repair| self.end_repair(context, partition, &repair, has_new_damage));
                 // It failed while it was online, and recovery does not read everything.
                 if stored.summary.is_some_and(|summary| summary.is_interrupted()) {
-                    self.request_scrub(context, partition, ScrubRequest { max_age_ms: 0, from: Offset::ZERO });
+                    self.scrub_again(context, partition);
                 }
                 self.take_offline_with_directory(context, partition);
             }
@@ -334,7 +333,7 @@ impl Replicas {
             }
         }
         if must_checkpoint {
-            self.checkpoint_soon(context);
+            context.checkpoint_soon();
         }
         self.take_role(context, partition);
         self.perform_parked(context, partition, parked);
@@ -441,7 +440,7 @@ impl Replicas {
                 stored.map(|row| CheckpointRow { summary: row.summary.filter(|_| cause != Cause::Transient), ..row });
             (State::Offline(Box::new(Offline { replica, cause, stored, future })), ())
         });
-        self.scrubber.forget(partition);
+        self.repairs.forget_scrubs(partition);
         self.assignments.consider(context, (&self.directories, &self.table), partition);
     }
 
@@ -476,7 +475,7 @@ impl Replicas {
         let Some(directory) = directory.filter(|directory| !self.directories.is_online(*directory)) else { return };
         let Some(replica) = self.table.replica(partition) else { return };
         replica.go_offline(format!("log directory {} is offline", self.directories[directory].path));
-        if !self.is_held(partition) {
+        if !self.table.is_held(partition) {
             self.take_offline(context, partition, Cause::Directory);
         }
         self.events.push(Event::Follows { partition, leader: None });
@@ -515,12 +514,12 @@ impl Replicas {
         self.table.insert(partition, topic, directory, State::Deleting);
         self.backpressure.note_role_change();
         self.forget_remote(partition);
-        self.scrubber.forget(partition);
+        self.repairs.forget_scrubs(partition);
         self.repairs.forget(partition);
-        self.reports.reconsider_scrub(partition, false);
+        self.repairs.reports.reconsider_scrub(partition, false);
         self.degraded.refresh(context, partition, None);
         self.producer_memory.refresh(partition, None);
-        self.placement.forget(partition);
+        self.directories.preferred.remove(&partition);
         self.touch(partition);
         self.finish_deletion(context, partition);
     }

@@ -4,6 +4,7 @@
 //! change of many idle partitions does not delay the busy ones. Until then a replica acts as if the metadata had arrived later.
 
 use crate::context::Context;
+use crate::interface::Message;
 use crate::replicas::{Event, Replicas, retention_pause};
 use coordinator::group::DeletedTopic;
 use metadata::config::ResourceKind;
@@ -11,7 +12,7 @@ use metadata::names;
 use metadata::{Delta, Topic, TopicChange};
 use replica::{Completeness, Following, Leadership};
 use std::collections::BTreeSet;
-use types::{ErrorCode, PartitionEpoch, PartitionIndex, Text, TopicId, TopicPartition};
+use types::{ErrorCode, PartitionEpoch, PartitionIndex, ShardId, Text, TopicId, TopicPartition};
 
 /// The most partitions that are updated before other inputs get a turn.
 const SLICE: usize = 256;
@@ -22,6 +23,33 @@ pub(crate) struct Unapplied {
     /// These come first, because a new partition may need the name of their directory.
     removals: BTreeSet<TopicPartition>,
     updates: BTreeSet<TopicPartition>,
+    /// The images to acknowledge to shard 0 once all their slices are applied. `Some` while a `Message::ApplySlice` is on its way.
+    unacknowledged: Option<Vec<u64>>,
+}
+
+impl Unapplied {
+    pub fn is_empty(&self) -> bool {
+        self.removals.is_empty() && self.updates.is_empty()
+    }
+
+    pub fn plan_slice(&mut self, context: &mut Context) {
+        if !self.is_empty() && self.unacknowledged.is_none() {
+            self.unacknowledged = Some(Vec::new());
+            context.send_to_shard(context.me, Message::ApplySlice);
+        }
+    }
+
+    /// The planned slice is due. Returns the images to pass to `acknowledge_image` again after it.
+    pub fn begin_slice(&mut self) -> Vec<u64> {
+        self.unacknowledged.take().unwrap_or_default()
+    }
+
+    pub fn acknowledge_image(&mut self, context: &mut Context, number: u64) {
+        match &mut self.unacknowledged {
+            Some(unacknowledged) => unacknowledged.push(number),
+            None => context.send_to_shard(ShardId(0), Message::ImageSeen { number }),
+        }
+    }
 }
 
 /// A partition that the image assigns to this shard.
@@ -68,7 +96,7 @@ impl Replicas {
                 TopicChange::Changed(indexes) => self.note_changed(context, id, topic, indexes.iter().copied()),
                 TopicChange::Deleted(topic) => {
                     self.configs.forget(id);
-                    self.placement.forget_topic(id);
+                    self.directories.preferred.retain(|partition, _| partition.topic != id);
                     self.note_changed(context, id, None, all(topic));
                     deleted.push(DeletedTopic { name: topic.name.clone(), id });
                 }
@@ -105,10 +133,6 @@ impl Replicas {
         }
     }
 
-    pub(crate) fn has_unapplied(&self) -> bool {
-        !self.unapplied.removals.is_empty() || !self.unapplied.updates.is_empty()
-    }
-
     pub(crate) fn apply_slice(&mut self, context: &mut Context) {
         for _ in 0..SLICE {
             let next = self.unapplied.removals.pop_first().or_else(|| self.unapplied.updates.pop_first());
@@ -131,7 +155,7 @@ impl Replicas {
 
     /// Updates a replica ahead of its slice.
     pub(super) fn apply_now(&mut self, context: &mut Context, partition: TopicPartition) {
-        let Unapplied { removals, updates } = &mut self.unapplied;
+        let Unapplied { removals, updates, .. } = &mut self.unapplied;
         let may_update = removals.is_empty() || self.table.hosted(partition).is_some();
         if removals.remove(&partition) || may_update && updates.remove(&partition) {
             self.reconcile(context, partition);
@@ -157,7 +181,7 @@ impl Replicas {
             if let Some((_, moving)) = self.table.moving(partition) {
                 moving.set_config(&config);
             }
-            let holds_retention = self.compaction_holds_retention(partition);
+            let holds_retention = self.work.cleaner.holds_retention(&self.table, partition);
             if let Some(replica) = self.table.replica(partition) {
                 replica.set_config(config);
                 if !holds_retention {
@@ -189,14 +213,15 @@ impl Replicas {
 
     /// Makes the replica leader or follower, according to the image.
     pub(crate) fn take_role(&mut self, context: &mut Context, partition: TopicPartition) {
-        if self.is_held(partition) {
+        if self.table.is_held(partition) {
             // The role is applied after the swap.
             return;
         }
         self.review_missing(context, partition);
         self.review_unreadable(context, partition);
         self.apply_cut(context, partition);
-        let must_catch_up = self.note_election(context, partition);
+        let local = (&self.directories, &self.table);
+        let must_catch_up = self.remote.as_mut().is_some_and(|it| it.note_election(context, local, partition));
         self.assume_role(context, partition, must_catch_up);
     }
 
@@ -215,10 +240,9 @@ impl Replicas {
         let is_elected = state.leader == Some(context.node.id);
         let leads = is_elected && !must_catch_up;
         if state.leader.is_none() || !serves || replica.completeness() == Completeness::Replaced {
-            self.reports.consider(partition);
             self.repairs.reconsider(partition);
         }
-        self.reports.reconsider_scrub(partition, state.is_reassigning());
+        self.repairs.reports.reconsider_scrub(partition, state.is_reassigning());
         if must_catch_up {
             replica.set_unclean_epoch(state.unclean_epoch);
             replica.await_leadership();

@@ -31,7 +31,7 @@ impl Replicas {
             size_bytes: replica.log().map_or(0, Log::size_bytes),
             offline: replica.log().is_none(),
             led: led(partition, replica),
-            remote: self.remote_metrics(partition, replica),
+            remote: self.remote.as_ref().and_then(|remote| remote.metrics(partition, replica)),
         };
         let loaded = self
             .table
@@ -42,6 +42,10 @@ impl Replicas {
 
     pub(crate) fn producer_ids(&self, context: &Context) -> Vec<(Text, usize)> {
         self.producer_memory.counts(context)
+    }
+
+    pub(crate) fn remote_cache_bytes(&self) -> u64 {
+        self.remote.as_ref().map_or(0, |remote| remote.cached_bytes())
     }
 
     /// The current replicas, and then the future ones.

@@ -11,13 +11,11 @@ mod directories;
 mod directory_assignments;
 mod directory_moves;
 mod disk_space;
-mod follower_sessions;
 mod futures;
 mod health;
 mod held_memory;
 mod lifecycle;
 pub(crate) mod log_config;
-mod log_reports;
 mod metadata_updates;
 mod metrics;
 mod partition_map;
@@ -30,7 +28,6 @@ mod remote_storage;
 mod repair;
 mod retention_pause;
 mod schema_validation;
-mod scrubber;
 mod stalls;
 mod state;
 mod strays;
@@ -38,6 +35,8 @@ mod subscriptions;
 mod table;
 mod throttle;
 mod txn_verification;
+
+pub(crate) use stalls::StallSamples;
 
 use crate::context::Context;
 use crate::interface::Message;
@@ -48,23 +47,17 @@ use backpressure::Backpressure;
 use directories::Directories;
 use directory_assignments::Assignments;
 use disk_space::DiskSpace;
-use follower_sessions::FollowerSessions;
 use health::Degraded;
-use held_memory::HeldMemory;
 use log_config::Configs;
-use log_reports::LogReports;
 use metadata::controller::Command;
 use metadata_updates::Unapplied;
 use partitions::Work;
-use phases::{Closing, Phase};
-use placement::Placement;
+use phases::Phase;
 use producer_memory::ProducerMemory;
 use remote_storage::RemoteStorage;
 use repair::Repairs;
 use replica::Replica;
 use schema_validation::SchemaValidation;
-use scrubber::Scrubber;
-use stalls::StallSamples;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use strays::Strays;
@@ -79,28 +72,21 @@ pub(crate) struct Replicas {
     table: Table,
     phase: Phase,
     partition_memory: partition_memory::PartitionMemory,
-    closing: Option<Closing>,
     pub directories: Directories,
-    placement: Placement,
     pub assignments: Assignments,
-    reports: LogReports,
-    scrubber: Scrubber,
     repairs: Repairs,
     pub space: DiskSpace,
     pub strays: Strays,
     configs: Configs,
-    unapplied: Unapplied,
+    pub unapplied: Unapplied,
     work: Work,
     verifications: TxnVerifications,
     pub subscriptions: Subscriptions,
-    pub follower_sessions: FollowerSessions,
     degraded: Degraded,
     producer_memory: ProducerMemory,
-    stalls: StallSamples,
     pub throttles: Throttles,
     pub schemas: SchemaValidation,
     backpressure: Backpressure,
-    held: HeldMemory,
     /// `None` without a bucket.
     remote: Option<Box<RemoteStorage>>,
     events: Vec<Event>,
@@ -134,13 +120,9 @@ impl Replicas {
         Replicas {
             table: Table::default(),
             phase: Phase::AwaitingImage,
-            closing: None,
             partition_memory: partition_memory::PartitionMemory::new(context),
             directories: Directories::new(directories),
-            placement: Placement::default(),
             assignments: Assignments::default(),
-            reports: LogReports::default(),
-            scrubber: Scrubber::default(),
             repairs: Repairs::default(),
             space: DiskSpace::default(),
             strays: Strays::default(),
@@ -149,14 +131,11 @@ impl Replicas {
             work: Work::default(),
             verifications: TxnVerifications::default(),
             subscriptions: Subscriptions::default(),
-            follower_sessions: FollowerSessions::default(),
             degraded: Degraded::default(),
             producer_memory: ProducerMemory::new(context),
-            stalls: StallSamples::default(),
             throttles: Throttles::default(),
             schemas: SchemaValidation::default(),
             backpressure: Backpressure::default(),
-            held: HeldMemory::default(),
             remote: storage.map(|storage| Box::new(RemoteStorage::new(context, storage))),
             events: Vec::new(),
         }
@@ -170,6 +149,15 @@ impl Replicas {
     /// The replica, if this shard leads the partition and its log is open.
     pub fn leader(&mut self, partition: TopicPartition) -> Option<&mut Replica> {
         self.table.leader(partition)
+    }
+
+    /// See [`Table::is_held`].
+    pub fn is_held(&self, partition: TopicPartition) -> bool {
+        self.table.is_held(partition)
+    }
+
+    pub fn is_active(&self) -> bool {
+        !self.table.schedule.active().is_empty()
     }
 
     /// The leaders whose ISR may change by time alone. A quiescent partition's cannot.
@@ -186,7 +174,7 @@ impl Replicas {
     /// As `get`, with the current activity of the followers' fetch sessions.
     pub fn for_isr_check(&mut self, partition: TopicPartition) -> Option<&mut Replica> {
         let replica = self.table.replica(partition)?;
-        replica.note_sessions(|session| self.follower_sessions.polled_at(session));
+        replica.note_sessions(|session| self.subscriptions.polled_at(session));
         Some(replica)
     }
 
@@ -211,11 +199,6 @@ impl Replicas {
         // Kafka's files name topics, and a new topic of the same name must not inherit these offsets.
         let entries = self.table.entries().filter(|(partition, _)| !self.awaits_removal(*partition));
         entries.flat_map(|(partition, entry)| entry.rows(partition)).flatten().collect()
-    }
-
-    /// Requests an early checkpoint, for example so that deleted records stay deleted after a crash.
-    pub fn checkpoint_soon(&self, context: &mut Context) {
-        context.send_to_shard(ShardId(0), Message::CheckpointSoon);
     }
 
     /// Notifies shard 0, once, that this shard's rows may have changed.
@@ -251,13 +234,13 @@ impl Replicas {
         found.extend(self.degraded.issues(context, self.space.is_refusing_writes(), self.table.offline()));
         found.extend(self.space.health_issue(context).filter(|_| context.me == context.node.first_data_shard()));
         found.extend(self.repair_issue(context));
-        found.extend(self.unreadable_issue(context));
+        found.extend(self.repairs.unreadable_issue(context, &self.table));
         found.extend(self.partition_memory.health_issue(context));
         found.extend(self.producer_memory.health_issue(context));
-        found.extend(self.reports.health_issue(context));
+        found.extend(self.repairs.reports.health_issue(context));
         found.extend(self.congestion_warnings(context.now.at));
         found.extend(self.strays.warning(&self.directories));
-        found.extend(self.remote_warnings(context));
+        found.extend(self.remote.iter_mut().flat_map(|remote| remote.warnings(context)));
         found
     }
 

@@ -5,9 +5,10 @@ use crate::interface::{Level, Message};
 use crate::log_dir::{CheckpointRow, Freshness};
 use crate::replicas::deletion::{finish_earlier_deletions, remove_replica_dir};
 use crate::replicas::metadata_updates::{Placed, placed};
+use crate::replicas::remote_storage::RemoteStorage;
 use crate::replicas::state::{Cause, State};
 use crate::replicas::{Replicas, futures, partition_memory};
-use types::{Offset, ShardId, TopicPartition};
+use types::{ShardId, TopicPartition};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Phase {
@@ -25,9 +26,6 @@ pub(super) enum Phase {
     /// A clean shutdown has reported the final rows, so no log may change.
     Closed,
 }
-
-/// A clean shutdown that waits for these logs to be synced up to these offsets.
-pub(super) struct Closing(Vec<(TopicPartition, Offset)>);
 
 impl Replicas {
     /// Opens everything that the image has for this shard. Called once, with the first image.
@@ -72,7 +70,9 @@ impl Replicas {
         if self.phase == Phase::Loaded && !self.table.offline().iter().any(is_unrecovered) {
             self.phase = Phase::Recovered;
         }
-        if self.phase == Phase::Recovered && !self.may_yet_catch_up(context) {
+        let may_catch_up =
+            |remote: &RemoteStorage| remote.may_yet_catch_up(context, &self.directories, !self.unapplied.is_empty());
+        if self.phase == Phase::Recovered && !self.remote.as_deref().is_some_and(may_catch_up) {
             self.phase = Phase::Reported;
             context.send_to_shard(ShardId(0), Message::Recovered);
         }
@@ -94,22 +94,20 @@ impl Replicas {
         let unsynced = logs.filter(|(_, log)| log.synced_offset() < log.end_offset());
         let unsynced: Vec<_> = unsynced.map(|(partition, log)| (partition, log.end_offset())).collect();
         unsynced.iter().for_each(|(partition, _)| self.sync_now(context, *partition));
-        self.closing = Some(Closing(unsynced));
+        self.work.unsynced = unsynced;
     }
 
-    /// Once the logs are synced, closes them. Returns their rows, which are unknown before the first image, and whether
-    /// all are recovered.
+    /// Follows `close`. Once the logs are synced, closes them. Returns their rows, which are unknown before the first
+    /// image, and whether all are recovered.
     pub(crate) fn finish_closing(&mut self, context: &mut Context) -> Option<(Option<Vec<CheckpointRow>>, bool)> {
-        let Closing(mut unsynced) = self.closing.take()?;
-        while let Some((partition, end)) = unsynced.last().copied() {
-            let log = self.table.peek(partition).and_then(|replica| replica.log()).filter(|_| !self.is_held(partition));
+        while let Some((partition, end)) = self.work.unsynced.last().copied() {
+            let log = self.table.log(partition).filter(|_| !self.table.is_held(partition));
             if log.is_some_and(|log| log.synced_offset() < end.min(log.end_offset())) {
                 // An earlier sync may have been running, or this one could not open its files.
                 self.sync_now(context, partition);
-                self.closing = Some(Closing(unsynced));
                 return None;
             }
-            unsynced.pop();
+            self.work.unsynced.pop();
         }
         self.apply_removals(context);
         self.stop_logs(context);
@@ -118,7 +116,7 @@ impl Replicas {
             row.freshness = Freshness::Closed;
         }
         // A log in the last step of a move is closed in one place and opened in another.
-        let is_swapping = self.table.all_moving().into_iter().any(|partition| self.is_held(partition));
+        let is_swapping = self.table.all_moving().into_iter().any(|partition| self.table.is_held(partition));
         let phase = std::mem::replace(&mut self.phase, Phase::Closed);
         Some(((phase >= Phase::Opening).then_some(rows), phase >= Phase::Recovered && !is_swapping))
     }
@@ -133,7 +131,7 @@ impl Replicas {
             return false;
         };
         let is_synced = replica.log().is_some_and(|log| log.synced_offset() >= log.end_offset());
-        let is_busy = context.has_running_job(row.partition) || self.has_suspended_compaction(row.partition);
+        let is_busy = context.has_running_job(row.partition) || self.work.cleaner.is_suspended(row.partition);
         row.freshness == Freshness::Running && is_synced && !is_busy
     }
 

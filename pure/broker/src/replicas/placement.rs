@@ -11,49 +11,31 @@ use crate::replicas::directories::{Directories, assigned};
 use crate::replicas::metadata_updates::Placed;
 use crate::replicas::table::Table;
 use log::{Disk, Trust};
-use std::collections::BTreeMap;
-use types::{Offset, TopicId, TopicPartition};
+use types::{Offset, TopicPartition};
 
-/// The requested log directories of partitions that are in the image but not hosted here yet.
-#[derive(Default)]
-pub(super) struct Placement(BTreeMap<TopicPartition, usize>);
-
-impl Placement {
-    pub fn prefer(&mut self, partition: TopicPartition, directory: usize) {
-        self.0.insert(partition, directory);
+/// The log directory for a replica that was not found in any. The error is an offline directory that may hold it, which is
+/// any if the metadata may not tell (`is_in_doubt`).
+pub(super) fn choose(
+    context: &Context,
+    (directories, table): (&Directories, &Table),
+    partition: TopicPartition,
+    is_in_doubt: bool,
+) -> Result<usize, usize> {
+    if let Some(preferred) =
+        directories.preferred.get(&partition).filter(|directory| directories.is_online(**directory))
+    {
+        return Ok(*preferred);
     }
-
-    pub fn forget(&mut self, partition: TopicPartition) {
-        self.0.remove(&partition);
-    }
-
-    pub fn forget_topic(&mut self, topic: TopicId) {
-        self.0.retain(|partition, _| partition.topic != topic);
-    }
-
-    /// The log directory for a replica that was not found in any. The error is an offline directory that may hold it, which is
-    /// any if the metadata may not tell (`is_in_doubt`).
-    pub fn choose(
-        &self,
-        context: &Context,
-        (directories, table): (&Directories, &Table),
-        partition: TopicPartition,
-        is_in_doubt: bool,
-    ) -> Result<usize, usize> {
-        if let Some(preferred) = self.0.get(&partition).filter(|directory| directories.is_online(**directory)) {
-            return Ok(*preferred);
-        }
-        let (assigned, offline) = (assigned(context, partition), directories.first_offline());
-        types::mark!("replica-may-be-in-offline-directory", is_in_doubt && offline.is_some());
-        let lost = match directories.by_id(assigned) {
-            _ if is_in_doubt && offline.is_some() => offline,
-            Some(directory) if directories.is_online(directory) => return Ok(directory),
-            Some(directory) => Some(directory),
-            None if assigned.is_zero() => None,
-            None => offline,
-        };
-        lost.map_or_else(|| Ok(emptiest(context, directories, table)), Err)
-    }
+    let (assigned, offline) = (assigned(context, partition), directories.first_offline());
+    types::mark!("replica-may-be-in-offline-directory", is_in_doubt && offline.is_some());
+    let lost = match directories.by_id(assigned) {
+        _ if is_in_doubt && offline.is_some() => offline,
+        Some(directory) if directories.is_online(directory) => return Ok(directory),
+        Some(directory) => Some(directory),
+        None if assigned.is_zero() => None,
+        None => offline,
+    };
+    lost.map_or_else(|| Ok(emptiest(context, directories, table)), Err)
 }
 
 /// The directory with the fewest replicas of this shard, and a cordoned one only if all are. Each shard breaks ties differently.

@@ -6,6 +6,7 @@
 use crate::context::Context;
 use crate::interface::condition::{Awaited, Stall};
 use crate::replicas::Replicas;
+use crate::replicas::table::Table;
 use std::collections::{BTreeMap, BTreeSet};
 use types::{Instant, NodeId, Offset, TopicPartition};
 
@@ -14,7 +15,7 @@ const SAMPLED_MAX: usize = 64;
 const USUAL_FETCH_WAIT_MS: u64 = 500;
 
 #[derive(Default)]
-pub(super) struct StallSamples {
+pub(crate) struct StallSamples {
     /// The position in the active partitions.
     next: usize,
     oldest: BTreeSet<TopicPartition>,
@@ -22,56 +23,53 @@ pub(super) struct StallSamples {
     sync: Option<(TopicPartition, Offset, Instant)>,
 }
 
-impl Replicas {
-    pub(crate) fn is_active(&self) -> bool {
-        !self.table.schedule.active().is_empty()
-    }
-
-    pub(crate) fn sample_stalls(&mut self, context: &Context) -> Vec<Stall> {
-        self.forget_unblocked();
-        let active = self.table.schedule.active();
-        let mut sampled = std::mem::take(&mut self.stalls.oldest);
-        let start = self.stalls.next % active.len().max(1);
+impl StallSamples {
+    pub fn sample(&mut self, context: &Context, replicas: &mut Replicas) -> Vec<Stall> {
+        replicas.forget_unblocked();
+        let active = replicas.table.schedule.active();
+        let mut sampled = std::mem::take(&mut self.oldest);
+        let start = self.next % active.len().max(1);
         sampled.extend(active.range(start..).chain(active.range(..start)).take(SAMPLED_MAX));
-        self.stalls.next = start + SAMPLED_MAX;
+        self.next = start + SAMPLED_MAX;
         let mut oldest: BTreeMap<(NodeId, Awaited), (Instant, TopicPartition)> = BTreeMap::new();
         for partition in &sampled {
-            for Stall { node, since, on } in self.follower_stalls(context, *partition) {
+            for Stall { node, since, on } in follower_stalls(context, replicas, *partition) {
                 let known = oldest.entry((node, on)).or_insert((since, *partition));
                 *known = (since, *partition).min(*known);
             }
         }
-        self.stalls.oldest = oldest.values().map(|(_, partition)| *partition).collect();
+        self.oldest = oldest.values().map(|(_, partition)| *partition).collect();
         let held_ms = if oldest.is_empty() { 0 } else { held_fetch_ms(context) };
         let followers =
             oldest.into_iter().map(|((node, on), (since, _))| Stall { node, since: since.plus_ms(held_ms), on });
-        let disks = self.sample_syncs(context.now.at, &sampled).into_iter().chain(self.backpressure.blocked_since());
+        let disks = self.sample_syncs(context.now.at, &replicas.table, &sampled).into_iter();
+        let disks = disks.chain(replicas.backpressure.blocked_since());
         followers.chain(disks.map(|since| Stall { node: context.node.id, since, on: Awaited::Disk })).collect()
     }
 
-    fn follower_stalls<'a>(&'a self, context: &'a Context, partition: TopicPartition) -> impl Iterator<Item = Stall> {
-        let lags = self.table.peek(partition).into_iter().flat_map(replica::Replica::lags);
-        lags.filter_map(move |lag| {
-            let (node, state) = (lag.follower, context.image.partition(partition)?);
-            context.image.broker(node).filter(|broker| broker.is_alive() && broker.has_directory(state))?;
-            // The lag of a throttled replica may be older than the demotion, and must not suspend the throttle for good.
-            let is_throttled = || self.throttles.leader.left(context.now.at, partition).is_some();
-            let is_demoted = || context.is_demoted_replica(partition, node) && !is_throttled();
-            let on = match lag.delays_commits {
-                true => Awaited::Follower,
-                false => is_demoted().then_some(Awaited::DemotedFollower)?,
-            };
-            Some(Stall { node, since: lag.since, on })
-        })
-    }
-
-    fn sample_syncs(&mut self, now: Instant, sampled: &BTreeSet<TopicPartition>) -> Option<Instant> {
-        let synced = |partition: TopicPartition| self.table.peek(partition)?.awaited_sync();
-        let waiting = self.stalls.sync.filter(|(partition, offset, _)| synced(*partition) == Some(*offset));
+    fn sample_syncs(&mut self, now: Instant, table: &Table, sampled: &BTreeSet<TopicPartition>) -> Option<Instant> {
+        let synced = |partition: TopicPartition| table.peek(partition)?.awaited_sync();
+        let waiting = self.sync.filter(|(partition, offset, _)| synced(*partition) == Some(*offset));
         let next = waiting.or_else(|| sampled.iter().find_map(|it| Some((*it, synced(*it)?, now))));
-        self.stalls.sync = next;
+        self.sync = next;
         next.map(|(.., since)| since)
     }
+}
+
+fn follower_stalls(context: &Context, replicas: &Replicas, partition: TopicPartition) -> impl Iterator<Item = Stall> {
+    let lags = replicas.table.peek(partition).into_iter().flat_map(replica::Replica::lags);
+    lags.filter_map(move |lag| {
+        let (node, state) = (lag.follower, context.image.partition(partition)?);
+        context.image.broker(node).filter(|broker| broker.is_alive() && broker.has_directory(state))?;
+        // The lag of a throttled replica may be older than the demotion, and must not suspend the throttle for good.
+        let is_throttled = || replicas.throttles.leader.left(context.now.at, partition).is_some();
+        let is_demoted = || context.is_demoted_replica(partition, node) && !is_throttled();
+        let on = match lag.delays_commits {
+            true => Awaited::Follower,
+            false => is_demoted().then_some(Awaited::DemotedFollower)?,
+        };
+        Some(Stall { node, since: lag.since, on })
+    })
 }
 
 /// How much longer than usual the settings let a leader hold a follower's fetch, which is no fault of the follower.

@@ -6,9 +6,10 @@
 //! A commit wakes a follower's fetch only if consumers read the partition from that follower, which says so in a tagged
 //! field. Other followers learn the high watermark with their next response.
 
-use crate::interface::operation::{PartitionChange, SessionId};
+use crate::interface::operation::{FollowerActivity, PartitionChange, SessionId};
 use replica::Replica;
-use types::{HashMap, LeaderEpoch, Offset, PartitionEpoch, ShardId, TopicPartition};
+use std::collections::BTreeMap;
+use types::{HashMap, Instant, LeaderEpoch, Offset, PartitionEpoch, ShardId, TopicPartition};
 
 #[derive(Default)]
 pub(crate) struct Subscriptions {
@@ -16,6 +17,9 @@ pub(crate) struct Subscriptions {
     by_partition: HashMap<TopicPartition, Readers>,
     /// With the shard of each session.
     changes: Vec<(ShardId, PartitionChange)>,
+    /// When the sessions of authorized nodes were last active, until they have been silent for `replica.lag.time.max.ms`. For an
+    /// idle partition this is the only evidence that its follower is alive.
+    followers: BTreeMap<i32, FollowerActivity>,
 }
 
 #[derive(Default)]
@@ -133,6 +137,18 @@ impl Subscriptions {
 
     pub fn has_changes(&self) -> bool {
         !self.changes.is_empty()
+    }
+
+    pub fn watch_follower(&mut self, session: i32, activity: FollowerActivity) {
+        self.followers.insert(session, activity);
+    }
+
+    pub fn polled_at(&self, session: i32) -> Option<Instant> {
+        self.followers.get(&session).map(FollowerActivity::last)
+    }
+
+    pub fn expire_followers(&mut self, now: Instant, lag_max_ms: u64) {
+        self.followers.retain(|_, activity| now.ms_since(activity.last()) <= lag_max_ms);
     }
 }
 

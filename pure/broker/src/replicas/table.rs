@@ -7,6 +7,7 @@ use crate::replicas::futures::Move;
 use crate::replicas::partition_map::PartitionMap;
 use crate::replicas::repair::attempt::Repair;
 use crate::replicas::state::{Cause, State};
+use log::Log;
 use replica::Replica;
 use std::collections::{BTreeMap, BTreeSet};
 use types::{Now, Text, TopicId, TopicPartition};
@@ -146,6 +147,11 @@ impl Table {
         self.get(partition)?.state.replica()
     }
 
+    /// The log of a replica that is online.
+    pub fn log(&self, partition: TopicPartition) -> Option<&Log> {
+        self.peek(partition)?.log()
+    }
+
     /// The replica, if this shard leads the partition.
     pub fn leader(&mut self, partition: TopicPartition) -> Option<&mut Replica> {
         self.replica(partition).filter(|replica| replica.is_leader())
@@ -175,6 +181,11 @@ impl Table {
 
     pub fn is_moving(&self, partition: TopicPartition) -> bool {
         self.index.moving.contains(&partition)
+    }
+
+    /// Whether the replica must not be accessed, because its directory is being swapped.
+    pub fn is_held(&self, partition: TopicPartition) -> bool {
+        self.peek_move(partition).is_some_and(Move::is_swapping)
     }
 
     pub fn peek_move(&self, partition: TopicPartition) -> Option<&Move> {

@@ -58,7 +58,8 @@ impl Replication {
     /// Checks the ISRs of the active leaders, because time alone makes a follower late.
     pub(crate) fn consider_all_isrs(&mut self, context: &mut Context, replicas: &mut Replicas) {
         let lag_max_ms = context.settings.unsigned(setting!("replica.lag.time.max.ms"));
-        replicas.follower_sessions.expire(context.now.at, lag_max_ms.saturating_add(paused_ms(context, lag_max_ms)));
+        let silence_max_ms = lag_max_ms.saturating_add(paused_ms(context, lag_max_ms));
+        replicas.subscriptions.expire_followers(context.now.at, silence_max_ms);
         for partition in replicas.leaders_to_check() {
             self.consider_isr(context, replicas, partition);
         }

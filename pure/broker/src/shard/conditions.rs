@@ -5,6 +5,7 @@ use crate::conditions::{Probes, Reporter, Sampler, Supervisor, has_completed_mai
 use crate::interface::condition::{Awaited, ConditionReport, Findings, MaintenanceRequest, Stall};
 use crate::interface::operation::{ControllerOp, Outcome, ShardOp};
 use crate::interface::{ConnId, Level, LogFields, Message};
+use crate::replicas::StallSamples;
 use crate::shard::Shard;
 use crate::shard::requests::Step;
 use metadata::condition::{Condition, Demotion, Fitness, Policy};
@@ -18,6 +19,7 @@ const MISLED_MS_MAX: u64 = 2_000;
 
 #[derive(Default)]
 pub(super) struct Conditions {
+    stalls: StallSamples,
     pub sampler: Sampler,
     pub probes: Probes,
     reporter: Reporter,
@@ -29,7 +31,7 @@ impl Shard {
     pub(super) fn sample_stalls(&mut self) {
         self.check_staleness();
         let (me, context) = (self.context.node.id, &mut self.context);
-        let mut stalls = self.replicas.sample_stalls(context);
+        let mut stalls = self.conditions.stalls.sample(context, &mut self.replicas);
         stalls.extend(self.replication.leader_stalls(context));
         stalls.extend(self.conditions.probes.stalls(context));
         self.replication.report_overdue_responses(context);

@@ -1,21 +1,14 @@
 //! Passes a new metadata image to the shard's modules, in order.
 
+use crate::interface::Output;
 use crate::interface::node::EffectiveSettings;
 use crate::interface::operation::Outcome;
 use crate::interface::rpc::RpcChannel;
-use crate::interface::{Message, Output};
 use crate::shard::Shard;
 use metadata::{Delta, Image, TopicChange};
 use std::sync::Arc;
 use std::sync::atomic::Ordering::SeqCst;
 use types::ShardId;
-
-/// Exists while a `Message::ApplySlice` is on its way.
-#[derive(Default)]
-pub(super) struct PlannedSlice {
-    /// The images to acknowledge to shard 0 once all their slices are applied.
-    unacknowledged: Vec<u64>,
-}
 
 impl Shard {
     /// Opens this shard's partitions, on the first image.
@@ -65,10 +58,10 @@ impl Shard {
         self.replicas.count_isr_changes(&mut self.context, &last, delta);
         let deleted = self.replicas.apply(&mut self.context, delta);
         // Shard 0 responds to the request that made the change without waiting for itself.
-        while self.context.me == ShardId(0) && self.replicas.has_unapplied() {
+        while self.context.me == ShardId(0) && !self.replicas.unapplied.is_empty() {
             self.replicas.apply_slice(&mut self.context);
         }
-        self.plan_slice();
+        self.replicas.unapplied.plan_slice(&mut self.context);
         self.route_replica_events();
         if !delta.topics.is_empty() {
             self.replication.note_partition_changes(&self.context);
@@ -100,29 +93,15 @@ impl Shard {
         }
     }
 
-    fn plan_slice(&mut self) {
-        if self.replicas.has_unapplied() && self.slice.is_none() {
-            self.slice = Some(PlannedSlice::default());
-            self.context.send_to_shard(self.context.me, Message::ApplySlice);
-        }
-    }
-
     pub(super) fn apply_slice(&mut self) {
-        let PlannedSlice { unacknowledged } = self.slice.take().unwrap_or_default();
+        let images = self.replicas.unapplied.begin_slice();
         self.replicas.apply_slice(&mut self.context);
         self.route_replica_events();
-        if !self.replicas.has_unapplied() {
+        if self.replicas.unapplied.is_empty() {
             self.shares.advance_all(&mut self.context, &mut self.replicas);
         }
-        self.plan_slice();
-        unacknowledged.into_iter().for_each(|number| self.acknowledge_image(number));
-    }
-
-    pub(super) fn acknowledge_image(&mut self, number: u64) {
-        match &mut self.slice {
-            Some(slice) => slice.unacknowledged.push(number),
-            None => self.context.send_to_shard(ShardId(0), Message::ImageSeen { number }),
-        }
+        self.replicas.unapplied.plan_slice(&mut self.context);
+        images.into_iter().for_each(|number| self.replicas.unapplied.acknowledge_image(&mut self.context, number));
     }
 
     /// Applies the image's dynamic configs to the settings.

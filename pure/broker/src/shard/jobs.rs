@@ -19,8 +19,7 @@ impl Shard {
                 self.replicas.partition_job_done(&mut self.context, partition, done)
             }
             (JobFor::Partition(_), JobDone::Compacted(step)) => {
-                let (progress, bytes) = step;
-                self.replicas.compaction_step_done(&mut self.context, progress, bytes)
+                self.replicas.compaction_step_done(&mut self.context, step)
             }
             (JobFor::MetadataLog, JobDone::Log(done)) => self.membership.quorum_job_done(&mut self.context, done),
             (JobFor::MetadataLog, JobDone::Snapshot(written)) => {

@@ -102,7 +102,6 @@ pub(crate) struct Shard {
     backups: Backups,
     balancing: balancing::Balancing,
     checkpoints: Checkpoints,
-    slice: Option<image::PlannedSlice>,
 }
 
 /// The arguments of `Shard::new`.
@@ -163,7 +162,6 @@ impl Shard {
             conditions: Default::default(),
             shutdown: Default::default(),
             probed_at: BTreeMap::new(),
-            slice: None,
         }
     }
 
@@ -467,7 +465,7 @@ impl Shard {
             Message::Image { image, delta, shard_map, number } => {
                 self.context.shard_map = shard_map;
                 self.apply_image(image, &delta);
-                self.acknowledge_image(number);
+                self.replicas.unapplied.acknowledge_image(&mut self.context, number);
             }
             Message::ApplySlice => self.apply_slice(),
             Message::ImageSeen { number } => self.membership.image_seen(&mut self.context, from, number),
@@ -555,9 +553,7 @@ impl Shard {
             ShardOp::QueryMirror { query, may_alter } => self.query_mirror(query, may_alter, to),
             ShardOp::Diagnose { node } => self.diagnose(node, to),
             ShardOp::Unfinished { .. } => Ready(Outcome::Health(self.unfinished_work())),
-            ShardOp::Uploads { flushes, .. } => {
-                Ready(Outcome::Uploads(self.replicas.uploads(&mut self.context, flushes)))
-            }
+            ShardOp::Uploads { flushes, .. } => Ready(Outcome::Uploads(self.replicas.uploads(&self.context, flushes))),
             ShardOp::Quorum(request) => self.membership.perform_quorum(&mut self.context, *request, to),
             ShardOp::DescribeQuorum => Ready(self.membership.describe_quorum(&self.context)),
             ShardOp::Sizes { .. } => Ready(Outcome::Sizes(self.replicas.partition_sizes())),
@@ -575,7 +571,7 @@ impl Shard {
             }
             ShardOp::PollSession { follower_session, .. } => {
                 if let Some((session, activity)) = follower_session {
-                    self.replicas.follower_sessions.watch(session, activity);
+                    self.replicas.subscriptions.watch_follower(session, activity);
                 }
                 Ready(Outcome::Changed)
             }

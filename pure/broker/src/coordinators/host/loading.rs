@@ -3,7 +3,6 @@
 use crate::context::Context;
 use crate::coordinators::host::{Host, Hosted, HostedCoordinator, State, end_offset};
 use crate::interface::job::Job;
-use crate::interface::repair::ScrubRequest;
 use crate::interface::{Level, LogFields};
 use crate::replicas::Replicas;
 use bytes::Bytes;
@@ -126,7 +125,7 @@ impl<M: HostedCoordinator> Host<M> {
                 };
                 self.fail_loading(context, partition, &reason);
                 // If it finds damage, an intact replica takes over.
-                replicas.request_scrub(context, partition, ScrubRequest { max_age_ms: 0, from: Offset::ZERO });
+                replicas.scrub_again(context, partition);
             }
         }
     }

@@ -9,7 +9,8 @@
 use crate::context::{Context, Deadline};
 use crate::interface::Message;
 use crate::interface::job::{CompactionStep, Job, JobFor};
-use crate::replicas::{Replicas, retention_pause};
+use crate::replicas::retention_pause;
+use crate::replicas::table::Table;
 use log::{CleanMemory, CleanProgress, Compaction, DynDisk};
 use std::collections::BTreeMap;
 use std::ops::Bound;
@@ -23,7 +24,7 @@ const STEPS_PER_SECOND: u64 = 10;
 const RECHECK_MS: u64 = 1000;
 
 #[derive(Default)]
-pub(super) struct CleanerThrottle {
+pub(in crate::replicas) struct CleanerThrottle {
     /// The partitions whose compaction is due. They take turns in this order, starting after `last`.
     waiting: BTreeMap<TopicPartition, CleanMemory>,
     last: Option<TopicPartition>,
@@ -68,6 +69,110 @@ fn rate(context: &Context) -> Option<u64> {
 }
 
 impl CleanerThrottle {
+    /// Queues a compaction. The caller drops its job, because that would be outdated by its turn.
+    pub fn queue(&mut self, context: &mut Context, table: &mut Table, partition: TopicPartition, memory: CleanMemory) {
+        // Any earlier compaction of the partition belongs to a log that has since been opened again.
+        if self.is_suspended(partition) {
+            self.state = State::Idle;
+        }
+        self.waiting.insert(partition, memory);
+        self.advance(context, table);
+    }
+
+    /// Whether a compaction is between two steps, and may have left files in the partition's directory.
+    pub fn is_suspended(&self, partition: TopicPartition) -> bool {
+        matches!(self.state, State::Suspended(suspended, _) if suspended == partition)
+    }
+
+    /// If so, the end of the compaction applies the operator's pause again.
+    pub fn holds_retention(&self, table: &Table, partition: TopicPartition) -> bool {
+        let is_compacting = match self.state {
+            State::Idle => false,
+            State::Running { partition: current, .. } | State::Suspended(current, _) => current == partition,
+        };
+        is_compacting && table.log(partition).is_some_and(|log| log.retention_paused_until() == FURTHER_NOTICE)
+    }
+
+    /// Returns the result if the compaction has finished. `advance` must follow.
+    pub fn end_step(
+        &mut self,
+        context: &Context,
+        table: &mut Table,
+        (progress, bytes): (CleanProgress<DynDisk>, u64),
+    ) -> Option<(TopicPartition, log::JobDone)> {
+        let State::Running { partition, since, step_rate, memory } = std::mem::take(&mut self.state) else {
+            unreachable!("a step was running")
+        };
+        // A step without a limit could take hours at a rate that was set meanwhile.
+        self.book(context, since, if step_rate == rate(context) { bytes } else { 0 });
+        match progress {
+            CleanProgress::Suspended(compaction) => {
+                self.state = State::Suspended(partition, Admitted { compaction, memory });
+                None
+            }
+            CleanProgress::Finished(result) => {
+                release_retention(context, table, partition);
+                Some((partition, log::JobDone::Cleaned(result)))
+            }
+        }
+    }
+
+    pub fn on_timer(&mut self, context: &mut Context, table: &mut Table) {
+        self.wake_at = None;
+        self.advance(context, table);
+    }
+
+    pub fn advance(&mut self, context: &mut Context, table: &mut Table) {
+        self.start_due_step(context, table);
+        // This shard may have returned its memory, or left the queue.
+        if let Some(first) = context.node.cleaner_queue.first().filter(|first| *first != context.me) {
+            context.send_to_shard(first, Message::CleanerTurn);
+        }
+    }
+
+    fn start_due_step(&mut self, context: &mut Context, table: &mut Table) {
+        let now = context.now.at;
+        let is_compacted = |partition| table.log(partition).is_some_and(|log| log.config().cleanup.compact);
+        let next_at = match self.state {
+            State::Suspended(partition, _) if table.is_held(partition) => now.plus_ms(RECHECK_MS),
+            // It is cancelled. Its last step only removes its output, and retention waits for that.
+            State::Suspended(partition, _) if !is_compacted(partition) => now,
+            State::Idle | State::Running { .. } | State::Suspended(..) => self.next_step_at(context),
+        };
+        if context.stopping || matches!(self.state, State::Running { .. }) {
+            return;
+        }
+        if now < next_at {
+            return context.reset_timer(&mut self.wake_at, next_at.min(now.plus_ms(RECHECK_MS)), Deadline::Cleaner);
+        }
+        let Some((partition, Admitted { compaction, memory })) = self.next_compaction(context, table) else { return };
+        // As in Kafka, retention waits. It would otherwise remove the sources of a slow compaction, again and again.
+        if let Some(replica) = table.replica(partition)
+            && replica.log().is_some_and(|log| log.config().cleanup.delete)
+        {
+            replica.pause_retention_until(FURTHER_NOTICE);
+        }
+        let step_rate = rate(context);
+        self.state = State::Running { partition, since: now, step_rate, memory };
+        let bytes_max = step_rate.map_or(u64::MAX, |rate| rate / STEPS_PER_SECOND);
+        context.start_job(JobFor::Partition(partition), Job::Compact(CompactionStep { compaction, bytes_max }));
+    }
+
+    fn next_compaction(&mut self, context: &mut Context, table: &mut Table) -> Option<(TopicPartition, Admitted)> {
+        if let State::Suspended(partition, Admitted { compaction, memory }) = std::mem::take(&mut self.state) {
+            match table.log(partition).and_then(|log| log.resume_cleaning(compaction)) {
+                Some(compaction) => return Some((partition, Admitted { compaction, memory })),
+                None => release_retention(context, table, partition),
+            }
+        }
+        loop {
+            let (partition, size, memory) = self.admit(context)?;
+            if let Some(job) = table.replica(partition).and_then(|it| it.restart_cleaning(context.now)) {
+                return Some((partition, Admitted { compaction: Compaction::with_memory(job, size), memory }));
+            }
+        }
+    }
+
     fn book(&mut self, context: &Context, started_at: Instant, bytes: u64) {
         self.booked = rate(context).map(|rate| {
             let cost_us = bytes.saturating_mul(1_000_000) / rate;
@@ -112,128 +217,6 @@ impl CleanerThrottle {
     }
 }
 
-impl Replicas {
-    /// Queues a compaction. The caller drops its job, because that would be outdated by its turn.
-    pub(super) fn queue_compaction(&mut self, context: &mut Context, partition: TopicPartition, memory: CleanMemory) {
-        let throttle = &mut self.work.cleaner;
-        // Any earlier compaction of the partition belongs to a log that has since been opened again.
-        if matches!(throttle.state, State::Suspended(suspended, _) if suspended == partition) {
-            throttle.state = State::Idle;
-        }
-        throttle.waiting.insert(partition, memory);
-        self.continue_compactions(context);
-    }
-
-    /// Whether a compaction is between two steps, and may have left files in the partition's directory.
-    pub(in crate::replicas) fn has_suspended_compaction(&self, partition: TopicPartition) -> bool {
-        matches!(self.work.cleaner.state, State::Suspended(suspended, _) if suspended == partition)
-    }
-
-    /// If so, the end of the compaction applies the operator's pause again.
-    pub(in crate::replicas) fn compaction_holds_retention(&self, partition: TopicPartition) -> bool {
-        let log = self.table.peek(partition).and_then(replica::Replica::log);
-        let is_compacting = match self.work.cleaner.state {
-            State::Idle => false,
-            State::Running { partition: current, .. } | State::Suspended(current, _) => current == partition,
-        };
-        is_compacting && log.is_some_and(|log| log.retention_paused_until() == FURTHER_NOTICE)
-    }
-
-    fn release_retention(&mut self, context: &Context, partition: TopicPartition) {
-        self.table.replica(partition).into_iter().for_each(|replica| retention_pause::apply(context, replica));
-    }
-
-    pub(crate) fn compaction_step_done(&mut self, context: &mut Context, progress: CleanProgress<DynDisk>, bytes: u64) {
-        let throttle = &mut self.work.cleaner;
-        let State::Running { partition, since, step_rate, memory } = std::mem::take(&mut throttle.state) else {
-            unreachable!("a step was running")
-        };
-        // A step without a limit could take hours at a rate that was set meanwhile.
-        throttle.book(context, since, if step_rate == rate(context) { bytes } else { 0 });
-        match progress {
-            CleanProgress::Suspended(compaction) => {
-                throttle.state = State::Suspended(partition, Admitted { compaction, memory })
-            }
-            CleanProgress::Finished(result) => {
-                drop(memory);
-                self.release_retention(context, partition);
-                self.partition_job_done(context, partition, log::JobDone::Cleaned(result));
-            }
-        }
-        self.continue_compactions(context);
-    }
-
-    pub(crate) fn compaction_step_due(&mut self, context: &mut Context) {
-        self.work.cleaner.wake_at = None;
-        self.continue_compactions(context);
-    }
-
-    pub(crate) fn continue_compactions(&mut self, context: &mut Context) {
-        self.start_due_step(context);
-        // This shard may have returned its memory, or left the queue.
-        if let Some(first) = context.node.cleaner_queue.first().filter(|first| *first != context.me) {
-            context.send_to_shard(first, Message::CleanerTurn);
-        }
-    }
-
-    fn start_due_step(&mut self, context: &mut Context) {
-        let is_held = matches!(self.work.cleaner.state, State::Suspended(partition, _) if self.is_held(partition));
-        // Its last step only removes its output, and retention waits for that.
-        let is_compacted = |partition| {
-            self.table.peek(partition).and_then(replica::Replica::log).is_some_and(|it| it.config().cleanup.compact)
-        };
-        let is_cancelled =
-            matches!(self.work.cleaner.state, State::Suspended(partition, _) if !is_compacted(partition));
-        let (throttle, now) = (&mut self.work.cleaner, context.now.at);
-        let next_at = match (is_held, is_cancelled) {
-            (true, _) => now.plus_ms(RECHECK_MS),
-            (false, true) => now,
-            (false, false) => throttle.next_step_at(context),
-        };
-        if context.stopping || matches!(throttle.state, State::Running { .. }) {
-            return;
-        }
-        if now < next_at {
-            return context.reset_timer(&mut throttle.wake_at, next_at.min(now.plus_ms(RECHECK_MS)), Deadline::Cleaner);
-        }
-        if let Some((partition, compaction)) = self.next_compaction(context) {
-            self.start_step(context, partition, compaction);
-        }
-    }
-
-    fn next_compaction(&mut self, context: &mut Context) -> Option<(TopicPartition, Admitted)> {
-        if let State::Suspended(partition, Admitted { compaction, memory }) =
-            std::mem::take(&mut self.work.cleaner.state)
-        {
-            let log = self.table.peek(partition).and_then(replica::Replica::log);
-            match log.and_then(|log| log.resume_cleaning(compaction)) {
-                Some(compaction) => return Some((partition, Admitted { compaction, memory })),
-                None => self.release_retention(context, partition),
-            }
-        }
-        loop {
-            let (partition, size, memory) = self.work.cleaner.admit(context)?;
-            if let Some(job) = self.table.replica(partition).and_then(|it| it.restart_cleaning(context.now)) {
-                return Some((partition, Admitted { compaction: Compaction::with_memory(job, size), memory }));
-            }
-        }
-    }
-
-    fn start_step(
-        &mut self,
-        context: &mut Context,
-        partition: TopicPartition,
-        Admitted { compaction, memory }: Admitted,
-    ) {
-        // As in Kafka, retention waits. It would otherwise remove the sources of a slow compaction, again and again.
-        if let Some(replica) = self.table.replica(partition)
-            && replica.log().is_some_and(|log| log.config().cleanup.delete)
-        {
-            replica.pause_retention_until(FURTHER_NOTICE);
-        }
-        let step_rate = rate(context);
-        self.work.cleaner.state = State::Running { partition, since: context.now.at, step_rate, memory };
-        let bytes_max = step_rate.map_or(u64::MAX, |rate| rate / STEPS_PER_SECOND);
-        context.start_job(JobFor::Partition(partition), Job::Compact(CompactionStep { compaction, bytes_max }));
-    }
+fn release_retention(context: &Context, table: &mut Table, partition: TopicPartition) {
+    table.replica(partition).into_iter().for_each(|replica| retention_pause::apply(context, replica));
 }

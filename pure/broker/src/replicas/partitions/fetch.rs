@@ -127,7 +127,7 @@ impl Replicas {
         let outcome = match result {
             // Sending it would close the connection, which other partitions share. A scrub tells damage from a truncation.
             Ok(()) if pieces.iter().any(is_cut_off) => {
-                self.request_scrub(context, partition, ScrubRequest::for_reader(types::Offset::ZERO));
+                self.repairs.request_scrub(context, partition, ScrubRequest::for_reader(types::Offset::ZERO));
                 Outcome::refused(ErrorCode::KAFKA_STORAGE_ERROR, "a segment is shorter than expected")
             }
             Ok(()) => Outcome::Changed,

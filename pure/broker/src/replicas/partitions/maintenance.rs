@@ -1,9 +1,10 @@
 //! Schedules background work on logs: flushing, retention, compaction, and closing idle files.
 
+use super::retention_slices::SEGMENTS_PER_SLICE;
 use crate::context::{Context, Deadline};
 use crate::interface::job::{Job, JobFor};
 use crate::replicas::{Event, Replicas};
-use log::Disk;
+use log::{CleanProgress, Disk, DynDisk};
 use types::{Instant, Offset, TopicPartition};
 
 /// The longest interval between two maintenance runs of an active partition.
@@ -16,7 +17,7 @@ impl Replicas {
     /// Starts a sync if the partition needs one, and schedules its maintenance.
     pub(super) fn schedule_flush(&mut self, context: &mut Context, partition: TopicPartition) {
         let now = context.now.at;
-        if self.is_held(partition) {
+        if self.table.is_held(partition) {
             return;
         }
         let Some(replica) = self.table.replica(partition) else {
@@ -108,7 +109,7 @@ impl Replicas {
     pub(super) fn tick_partition(&mut self, context: &mut Context, partition: TopicPartition) {
         let now = context.now;
         let mut jobs = Vec::new();
-        if self.is_held(partition) {
+        if self.table.is_held(partition) {
             return;
         }
         let is_moving = self.table.is_moving(partition);
@@ -129,7 +130,7 @@ impl Replicas {
         jobs.extend(sync.map(log::Job::Sync));
         let start = replica.request_start_checkpoint();
         if replica.take_new_evidence() {
-            self.checkpoint_soon(context);
+            context.checkpoint_soon();
         }
         start.into_iter().for_each(|start| self.await_start_checkpoint(partition, start));
         self.note_offline(context, partition);
@@ -137,12 +138,35 @@ impl Replicas {
         self.work.touched.push(partition);
         for job in jobs {
             match job {
-                log::Job::Clean(job) => self.queue_compaction(context, partition, job.memory()),
+                log::Job::Clean(job) => self.work.cleaner.queue(context, &mut self.table, partition, job.memory()),
                 log::Job::Sync(_) | log::Job::Remove(_) | log::Job::Verify(_) => {
                     context.start_job(JobFor::Partition(partition), Job::Log(job));
                 }
             }
         }
+    }
+
+    pub(crate) fn continue_retention(&mut self, context: &mut Context) {
+        for _ in 0..SEGMENTS_PER_SLICE {
+            let Some(partition) = self.work.retention.take_waiting(context) else { break };
+            self.tick_partition(context, partition);
+        }
+        self.work.retention.plan_next(context);
+    }
+
+    pub(crate) fn compaction_step_done(&mut self, context: &mut Context, step: (CleanProgress<DynDisk>, u64)) {
+        if let Some((partition, done)) = self.work.cleaner.end_step(context, &mut self.table, step) {
+            self.partition_job_done(context, partition, done);
+        }
+        self.continue_compactions(context);
+    }
+
+    pub(crate) fn compaction_step_due(&mut self, context: &mut Context) {
+        self.work.cleaner.on_timer(context, &mut self.table);
+    }
+
+    pub(crate) fn continue_compactions(&mut self, context: &mut Context) {
+        self.work.cleaner.advance(context, &mut self.table);
     }
 
     /// Closes the files of the least recently used partitions when file descriptors run short. Files with unsynced
@@ -215,7 +239,7 @@ impl Replicas {
             replica.set_cleaning_paused(is_moving);
             replica.job_done(now, done, &mut jobs);
             if replica.take_new_evidence() {
-                self.checkpoint_soon(context);
+                context.checkpoint_soon();
             }
             self.note_offline(context, partition);
             self.touch(partition);

@@ -57,14 +57,14 @@ impl Replicas {
         if self.table.replica(partition).is_some_and(|replica| replica.rewind(context.now, epoch, cut.offset)) {
             self.producer_memory.refresh(partition, self.table.peek(partition));
             self.forget_remote(partition);
-            self.checkpoint_soon(context);
+            context.checkpoint_soon();
             self.note_offline(context, partition);
         }
     }
 
     /// Why the copy must wait. It yields before this cluster's own producers would be refused.
     fn mirror_obstacle(&mut self, context: &Context, partition: TopicPartition, records: &[u8]) -> Option<String> {
-        let (log, directory) = (self.table.peek(partition)?.log()?, self.table.hosted(partition)?.directory());
+        let (log, directory) = (self.table.log(partition)?, self.table.hosted(partition)?.directory());
         if self.space.lacks_headroom(context, &self.directories, directory) {
             return Some(format!("log directory {} is nearly full", self.directories[directory].path));
         }

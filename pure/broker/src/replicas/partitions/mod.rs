@@ -16,7 +16,7 @@ use record::Header;
 use replica::{Failure, Fired, Isolation, OffsetSpec};
 use std::collections::BTreeSet;
 use std::task::Poll::{self, Pending, Ready};
-use types::{ErrorCode, Instant, TopicPartition};
+use types::{ErrorCode, Instant, Offset, TopicPartition};
 
 /// A follower whose next fetch is this late may follow another leader.
 const SILENCE_MS: u64 = 1_000;
@@ -32,13 +32,15 @@ pub(super) struct Work {
     pub followed: BTreeSet<TopicPartition>,
     /// The waiters of reads that need a download.
     pub remote_waiters: BTreeSet<(TopicPartition, u64)>,
+    /// A clean shutdown waits for these logs to be synced up to these offsets.
+    pub unsynced: Vec<(TopicPartition, Offset)>,
     /// When the active partitions are maintained next.
     flush_at: Option<Instant>,
     /// When the next round over the active partitions is due. During a round, `flush_at` is its next turn.
     next_round_at: Option<Instant>,
     /// When the quiescent partitions that are due are maintained next.
     quiescent_at: Option<Instant>,
-    cleaner: cleaner_throttle::CleanerThrottle,
+    pub cleaner: cleaner_throttle::CleanerThrottle,
     retention: retention_slices::RetentionSlices,
 }
 
@@ -118,7 +120,7 @@ impl Replicas {
     /// Whether this broker's metadata is outdated, and nothing else shows that it still leads the partition.
     pub(crate) fn may_be_replaced(&mut self, context: &Context, partition: TopicPartition) -> bool {
         let Some(replica) = self.table.replica(partition).filter(|_| context.staleness.is_some()) else { return false };
-        replica.note_sessions(|session| self.follower_sessions.polled_at(session));
+        replica.note_sessions(|session| self.subscriptions.polled_at(session));
         let silence_us = context.settings.fetch.replica_wait_max_ms.saturating_add(SILENCE_MS).saturating_mul(1000);
         !replica.was_leader_at(Instant(context.now.at.0.saturating_sub(silence_us)))
     }
@@ -192,7 +194,9 @@ impl Replicas {
                 PartitionOp::AwaitLogStart { offset, until } => {
                     waiters::await_log_start(context, (partition, replica), offset, until, to)
                 }
-                PartitionOp::Scrub(request) => Ready(self.scrub_outcome(context, partition, request)),
+                PartitionOp::Scrub(request) => {
+                    Ready(self.repairs.scrub_outcome(context, &self.table, partition, request))
+                }
                 other => Ready(self.perform_immediate(context, partition, other)),
             },
         }

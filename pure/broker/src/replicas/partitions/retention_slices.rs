@@ -4,12 +4,11 @@
 //! follow.
 
 use crate::context::{Context, Deadline};
-use crate::replicas::Replicas;
 use std::collections::{BTreeSet, VecDeque};
 use types::{Instant, TopicPartition};
 
 /// The segments of one slice, for all partitions together.
-const SEGMENTS_PER_SLICE: usize = 32;
+pub(super) const SEGMENTS_PER_SLICE: usize = 32;
 /// After a slice, retention pauses for a multiple of the time that it took, so that it leaves most of the shard to requests
 /// however slow the disk is.
 const PAUSE_FACTOR: u64 = 4;
@@ -70,21 +69,20 @@ impl RetentionSlices {
         self.queue.extend(self.queued.insert(partition).then_some(partition));
         context.set_timer(self.next_at(), Deadline::Retention);
     }
-}
 
-impl Replicas {
-    pub(crate) fn continue_retention(&mut self, context: &mut Context) {
-        for _ in 0..SEGMENTS_PER_SLICE {
-            let slices = &mut self.work.retention;
-            if context.stopping || *slices.segments_left(context.now.at) == 0 {
-                break;
-            }
-            let Some(partition) = slices.queue.pop_front() else { return };
-            slices.queued.remove(&partition);
-            self.tick_partition(context, partition);
+    /// The next partition that waits, if the current slice has segments left.
+    pub fn take_waiting(&mut self, context: &Context) -> Option<TopicPartition> {
+        if context.stopping || *self.segments_left(context.now.at) == 0 {
+            return None;
         }
-        if !context.stopping && !self.work.retention.queue.is_empty() {
-            context.set_timer(self.work.retention.next_at().max(context.now.at.plus_ms(1)), Deadline::Retention);
+        let partition = self.queue.pop_front()?;
+        self.queued.remove(&partition);
+        Some(partition)
+    }
+
+    pub fn plan_next(&self, context: &mut Context) {
+        if !context.stopping && !self.queue.is_empty() {
+            context.set_timer(self.next_at().max(context.now.at.plus_ms(1)), Deadline::Retention);
         }
     }
 }

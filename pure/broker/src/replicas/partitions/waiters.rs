@@ -67,7 +67,7 @@ impl Replicas {
         }
         self.checkpoint_start(partition);
         if discards.iter().any(|discard| !discard.is_routine() && !discard.is_requested()) {
-            self.checkpoint_soon(context);
+            context.checkpoint_soon();
         } else if discards.iter().any(log::Discard::is_requested) {
             context.send_to_shard(types::ShardId(0), Message::CheckpointPaced);
         }

@@ -13,58 +13,70 @@
 //! - The winner of a clean election that has missed a DeleteRecords serves the deleted records until it has read the
 //!   bucket. If no uploaded record remains there, it keeps them, as Kafka does.
 
+use super::RemoteStorage;
 use crate::context::Context;
-use crate::replicas::Replicas;
+use crate::replicas::directories::Directories;
+use crate::replicas::table::Table;
 use log::{Log, Trust};
 use metadata::names;
 use types::{LeaderEpoch, TopicPartition};
 
-impl Replicas {
+impl RemoteStorage {
     /// Returns whether the replica is elected and has to wait.
-    pub(in crate::replicas) fn note_election(&mut self, context: &mut Context, partition: TopicPartition) -> bool {
-        let must_wait = self.must_catch_up(context, partition);
-        let Some(remote) = &mut self.remote else { return false };
+    pub fn note_election(
+        &mut self,
+        context: &Context,
+        local: (&Directories, &Table),
+        partition: TopicPartition,
+    ) -> bool {
+        let must_wait = self.must_catch_up(context, local, partition);
         if must_wait {
-            remote.elected.insert(partition);
-            remote.manager.wake(context.now, partition);
+            self.elected.insert(partition);
+            self.manager.wake(context.now, partition);
         } else {
-            remote.elected.remove(&partition);
+            self.elected.remove(&partition);
         }
         must_wait
     }
 
     /// Whether a replica that has lost power may still have to adopt uploaded records. Until it has, a restart must count as a power
     /// loss too, because nothing else records the need.
-    pub(in crate::replicas) fn may_yet_catch_up(&self, context: &Context) -> bool {
-        let Some(remote) = self.remote.as_ref().filter(|remote| remote.is_active) else { return false };
-        let awaits_election = context.image.broker(context.node.id).is_none_or(|it| it.fenced) || self.has_unapplied();
-        let has_lost_power = || self.directories.iter().any(|it| it.last_run.trust == Trust::PowerLost);
-        types::mark!("recovery-awaits-adoption", !remote.elected.is_empty() && has_lost_power());
-        (awaits_election || !remote.elected.is_empty()) && has_lost_power()
+    pub fn may_yet_catch_up(&self, context: &Context, directories: &Directories, has_unapplied: bool) -> bool {
+        if !self.is_active {
+            return false;
+        }
+        let awaits_election = context.image.broker(context.node.id).is_none_or(|it| it.fenced) || has_unapplied;
+        let has_lost_power = || directories.iter().any(|it| it.last_run.trust == Trust::PowerLost);
+        types::mark!("recovery-awaits-adoption", !self.elected.is_empty() && has_lost_power());
+        (awaits_election || !self.elected.is_empty()) && has_lost_power()
     }
 
-    pub(super) fn must_catch_up(&self, context: &Context, partition: TopicPartition) -> bool {
-        let Some(remote) = self.remote.as_ref().filter(|remote| remote.is_active) else { return false };
-        let state = context.image.partition(partition).filter(|state| state.leader == Some(context.node.id));
-        let replica = self.table.peek(partition);
-        let Some(((state, replica), log)) = state.zip(replica).zip(replica.and_then(|replica| replica.log())) else {
-            return false;
-        };
+    pub(super) fn must_catch_up(
+        &self,
+        context: &Context,
+        local: (&Directories, &Table),
+        partition: TopicPartition,
+    ) -> bool {
+        let (directories, table) = local;
+        let state =
+            context.image.partition(partition).filter(|it| self.is_active && it.leader == Some(context.node.id));
+        let Some((state, replica)) = state.zip(table.peek(partition)) else { return false };
+        let Some(log) = replica.log() else { return false };
         let config = log.config().remote;
         let has_led_throughout =
             replica.is_leader() && state.leader_epoch.0 <= replica.leader_epoch().0.saturating_add(1);
         if has_led_throughout || !(config.uploads || config.is_tiered || log.has_remote_records()) {
             return false;
         }
-        let directory = self.table.get(partition).expect("it has a replica").directory();
-        let has_lost_power = self.directories[directory].last_run.trust == Trust::PowerLost && !replica.has_served();
+        let directory = table.get(partition).expect("it has a replica").directory();
+        let has_lost_power = directories[directory].last_run.trust == Trust::PowerLost && !replica.has_served();
         let may_have_lost_records = match state.replicas.len() {
             // It has uploaded only what it had synced, so a power loss can only undo an earlier catch-up. That also writes the
             // markers that end the transactions of a restore, which no coordinator would repeat.
             1 => {
                 let may_be_undone =
                     log.latest_epoch() < Some(state.unclean_epoch) || log.first_unstable_offset().is_some();
-                state.unclean_epoch != LeaderEpoch::NONE && (may_be_undone || remote.elected.contains(&partition))
+                state.unclean_epoch != LeaderEpoch::NONE && (may_be_undone || self.elected.contains(&partition))
             }
             _ => state.isr.len() == 1,
         };

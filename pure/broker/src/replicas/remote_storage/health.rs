@@ -1,9 +1,9 @@
 //! Health warnings and metrics of remote storage. None of them makes the broker unready, because it still serves local records.
 
+use super::RemoteStorage;
 use crate::context::Context;
 use crate::interface::Level;
 use crate::interface::metrics::{HealthIssue, RemoteMetrics};
-use crate::replicas::Replicas;
 use remote::ProblemKind;
 use replica::Replica;
 use std::collections::BTreeMap;
@@ -43,11 +43,10 @@ pub(super) fn log_problem(context: &mut Context, kind: ProblemKind, partition: T
     context.log_about(context.about(partition), level, text);
 }
 
-impl Replicas {
-    pub(in crate::replicas) fn remote_warnings(&mut self, context: &Context) -> Vec<HealthIssue> {
-        let Some(remote) = &mut self.remote else { return Vec::new() };
+impl RemoteStorage {
+    pub fn warnings(&mut self, context: &Context) -> Vec<HealthIssue> {
         let mut by_kind: BTreeMap<ProblemKind, (Vec<TopicPartition>, &str)> = BTreeMap::new();
-        for ((kind, partition), problem) in remote.manager.problems(context.now.at) {
+        for ((kind, partition), problem) in self.manager.problems(context.now.at) {
             by_kind.entry(*kind).or_insert((Vec::new(), &problem.message)).0.push(*partition);
         }
         let warning = |(kind, (partitions, message)): (ProblemKind, (Vec<TopicPartition>, &str))| {
@@ -55,8 +54,8 @@ impl Replicas {
             HealthIssue::note(name, format!("{what} {}: {message}", context.titles(&partitions)))
         };
         let mut warnings: Vec<HealthIssue> = by_kind.into_iter().map(warning).collect();
-        if !remote.elected.is_empty() {
-            let titles = context.titles(&Vec::from_iter(remote.elected.iter().copied()));
+        if !self.elected.is_empty() {
+            let titles = context.titles(&Vec::from_iter(self.elected.iter().copied()));
             warnings.push(HealthIssue::note(
                 "remote_catch_up",
                 format!("partitions without a leader until their records are read from the bucket: {titles}"),
@@ -65,14 +64,10 @@ impl Replicas {
         warnings
     }
 
-    pub(in crate::replicas) fn remote_metrics(
-        &self,
-        partition: TopicPartition,
-        replica: &Replica,
-    ) -> Option<RemoteMetrics> {
-        let remote = self.remote.as_ref().filter(|remote| remote.is_active && replica.is_leader())?;
+    pub fn metrics(&self, partition: TopicPartition, replica: &Replica) -> Option<RemoteMetrics> {
+        let manager = self.manager().filter(|_| replica.is_leader())?;
         let log = replica.log().filter(|log| log.config().remote.uploads || log.has_remote_records())?;
-        let (status, local_start_offset) = (remote.manager.status(partition), log.local_start_offset());
+        let (status, local_start_offset) = (manager.status(partition), log.local_start_offset());
         let uploaded =
             status.map_or(local_start_offset, |status| status.end.clamp(local_start_offset, log.end_offset()));
         Some(RemoteMetrics {
@@ -83,7 +78,7 @@ impl Replicas {
         })
     }
 
-    pub(crate) fn remote_cache_bytes(&self) -> u64 {
-        self.remote.as_ref().map_or(0, |remote| remote.manager.cached_bytes())
+    pub fn cached_bytes(&self) -> u64 {
+        self.manager.cached_bytes()
     }
 }

@@ -7,6 +7,7 @@ mod reads;
 
 use crate::context::{Context, Deadline};
 use crate::interface::Level;
+use crate::interface::backup::ShardUploads;
 use crate::interface::job::{Job, JobFor};
 use crate::replicas::{Event, Replicas};
 use log::Log;
@@ -89,7 +90,7 @@ impl Replicas {
             ));
         }
         if needs.has_restarted || needs.has_diverged || replica.log().map(Log::start_offset) != start {
-            self.checkpoint_soon(context);
+            context.checkpoint_soon();
             self.touch(partition);
         }
         self.satisfy(context, partition, needs);
@@ -99,8 +100,9 @@ impl Replicas {
 
     /// `None` if nothing may be done for the partition at the moment.
     fn remote_role(&mut self, context: &mut Context, partition: TopicPartition) -> Option<Role> {
-        let remote = self.remote.as_ref().filter(|_| !context.stopping && !self.is_held(partition))?;
-        if remote.elected.contains(&partition) && !self.must_catch_up(context, partition) {
+        let remote = self.remote.as_ref().filter(|_| !context.stopping && !self.table.is_held(partition))?;
+        let local = (&self.directories, &self.table);
+        if remote.elected.contains(&partition) && !remote.must_catch_up(context, local, partition) {
             self.take_role(context, partition);
         }
         let (remote, replica) = (self.remote.as_ref()?, self.table.peek(partition)?);
@@ -127,8 +129,7 @@ impl Replicas {
         if needs.sync {
             self.touch(partition);
         }
-        if let Some(log) = self.table.peek(partition).and_then(|replica| replica.log()).filter(|_| needs.has_restarted)
-        {
+        if let Some(log) = self.table.log(partition).filter(|_| needs.has_restarted) {
             let (title, start, local_start) = (context.title(partition), log.start_offset(), log.local_start_offset());
             let is_elected = self.remote.as_ref().is_some_and(|remote| remote.elected.contains(&partition));
             let role = if is_elected { " as the elected leader" } else { "" };
@@ -151,11 +152,22 @@ impl Replicas {
         epoch: LeaderEpoch,
         remote_offsets: Range<Offset>,
     ) {
-        if let Some((remote, log)) =
-            self.remote.as_mut().zip(self.table.peek(partition).and_then(|replica| replica.log()))
-        {
+        if let Some((remote, log)) = self.remote.as_mut().zip(self.table.log(partition)) {
             remote.manager.restart_follower(context.now, partition, log, epoch, remote_offsets);
         }
+    }
+
+    /// The records that a leader has now do not wait for the upload interval.
+    pub(crate) fn upload_soon(&mut self, context: &Context, partition: TopicPartition) {
+        let log = self.table.log(partition).filter(|log| log.config().remote.uploads);
+        if let Some((remote, log)) = self.remote.as_mut().filter(|remote| remote.is_active).zip(log) {
+            remote.manager.upload_soon(context.now, partition, log.end_offset());
+        }
+    }
+
+    pub(crate) fn uploads(&mut self, context: &Context, flushes: bool) -> ShardUploads {
+        let remote = self.remote.as_mut().filter(|remote| remote.is_active);
+        remote.map(|remote| remote.uploads(context, &self.table, flushes)).unwrap_or_default()
     }
 
     pub(crate) fn remote_job_done(&mut self, context: &mut Context, done: remote::Done) {

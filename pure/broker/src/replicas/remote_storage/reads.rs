@@ -149,7 +149,7 @@ impl Replicas {
 
     /// Succeeds if the offset needs no download, or none any more.
     fn download(&mut self, context: &Context, partition: TopicPartition, offset: Offset) -> Result<(), remote::Wait> {
-        let log = self.table.peek(partition).and_then(|replica| replica.log()).filter(|log| log.is_remote(offset));
+        let log = self.table.log(partition).filter(|log| log.is_remote(offset));
         match (log, &mut self.remote) {
             (None, _) => Ok(()),
             (Some(log), Some(remote)) => remote.manager.read(context.now, partition, log, offset),

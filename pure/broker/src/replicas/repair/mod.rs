@@ -1,4 +1,4 @@
-//! Runs the repairs of this shard's damaged replicas, and reads records for those of other brokers.
+//! Finds, reports and repairs the damage of this shard's replicas, and reads records for those of other brokers.
 //!
 //! A damaged replica is closed, and reports its damage to the controller, which takes it out of the ISR and the eligible replicas.
 //! Only then may its files change: a shorter log must never be elected on the strength of the records that it had. `plan` then
@@ -12,7 +12,9 @@
 //! scrub and has all records that this replica knew to be committed. An only replica opens with its damage (`unreadable`).
 
 pub(super) mod attempt;
+mod log_reports;
 mod plan;
+mod scrubber;
 mod unreadable;
 
 pub(super) use plan::Origin;
@@ -23,16 +25,19 @@ use crate::interface::Level;
 use crate::interface::job::{Job, JobFor, Recover};
 use crate::interface::metrics::HealthIssue;
 use crate::interface::operation::{Outcome, ReplyTo};
-use crate::interface::repair::{PeerRequest, PeerResponse, RepairJob};
+use crate::interface::repair::{PeerRequest, PeerResponse, RepairJob, ScrubRequest};
 use crate::log_dir::{CheckpointRow, Freshness, replica_dirs};
 use crate::replicas::Replicas;
 use crate::replicas::log_config::is_uploaded;
 use crate::replicas::placement::is_only_replica;
 use crate::replicas::state::{Cause, Loading, Offline, State, committed_offset};
 use attempt::{Repair, Stage};
-use log::repair::{Action, Ending, Salvage, Step, Stepped, Survey, Wanted};
+use log::repair::{Action, Ending, Salvage, Scrubbed, Step, Stepped, Survey, Wanted};
 use log::{Evidence, Identity, Summary, Trust};
+use log_reports::LogReports;
+use metadata::GIVEN_UP;
 use plan::{Next, Plan, Situation};
+use scrubber::Scrubber;
 use std::collections::{BTreeMap, BTreeSet};
 use std::task::Poll::{self, Pending, Ready};
 use types::{ErrorCode, Instant, LeaderEpoch, Offset, TopicPartition};
@@ -45,6 +50,8 @@ const RELAPSE_MS: u64 = 600_000;
 
 #[derive(Default)]
 pub(super) struct Repairs {
+    scrubber: Scrubber,
+    pub reports: LogReports,
     /// The replicas that were last loaded with damaged offsets, and how many those were.
     unreadable: BTreeMap<TopicPartition, i64>,
     due: BTreeSet<TopicPartition>,
@@ -57,13 +64,10 @@ pub(super) struct Repairs {
 }
 
 impl Repairs {
-    pub fn repaired_at(&self, partition: TopicPartition) -> Option<Instant> {
-        self.history.get(&partition).map(|(at, _)| *at)
-    }
-
-    /// The partition's metadata has changed.
+    /// The partition's metadata or its repair has changed, so it may need a report or a next step.
     pub fn reconsider(&mut self, partition: TopicPartition) {
         self.due.insert(partition);
+        self.reports.consider(partition);
     }
 
     pub fn forget(&mut self, partition: TopicPartition) {
@@ -87,6 +91,22 @@ impl Replicas {
         };
         let text = format!("{}, and {progress}. {remedy}", unreadable::describe(context, partition, &damage));
         Some(unreadable::issue(context, &text, &Vec::from_iter(all.map(|(other, _)| other))))
+    }
+
+    /// Scrubs a whole log, however recently that was done.
+    pub(crate) fn scrub_again(&mut self, context: &mut Context, partition: TopicPartition) {
+        self.repairs.request_scrub(context, partition, ScrubRequest { max_age_ms: 0, from: Offset::ZERO });
+    }
+
+    pub(crate) fn scrub(&mut self, context: &mut Context) {
+        self.repairs.scrub(context, &self.table);
+    }
+
+    pub(crate) fn scrubbed(&mut self, context: &mut Context, partition: TopicPartition, done: Scrubbed) {
+        if self.repairs.scrubber.end_piece(context, &mut self.table, partition, done) {
+            self.note_offline(context, partition);
+            self.touch(partition);
+        }
     }
 
     /// For a replica that has just gone offline with `Cause::Damaged`. `earlier` is the repair that did not help.
@@ -125,8 +145,7 @@ impl Replicas {
             State::Offline(offline) => (State::Repairing(offline, repair), ()),
             other => (other, ()),
         });
-        self.repairs.due.insert(partition);
-        self.reports.consider(partition);
+        self.repairs.reconsider(partition);
     }
 
     /// For a replica that is online again.
@@ -143,7 +162,7 @@ impl Replicas {
         };
         let relapses = if has_cause { 0 } else { plan.attempts + 1 };
         self.repairs.history.insert(partition, (context.now.at, relapses));
-        self.checkpoint_soon(context);
+        context.checkpoint_soon();
         let (level, outcome) = match stage {
             Stage::Loading(Ending::Rebuilt) => {
                 (Level::Info, "is being copied from its leader, and its old segments are quarantined")
@@ -156,6 +175,21 @@ impl Replicas {
         };
         context.metrics.repairs.repairs += 1;
         context.log_about(context.about(partition), level, format!("{} {outcome}", context.title(partition)));
+    }
+
+    /// Closes the log for a repair once the operator has given its damage up, or another replica has the records.
+    pub(super) fn review_unreadable(&mut self, context: &mut Context, partition: TopicPartition) {
+        if self.repairs.unreadable_offsets(&self.table, partition).is_empty() {
+            return;
+        }
+        self.repairs.reports.consider(partition);
+        let directory = context.image.partition(partition).and_then(|state| state.directory(context.node.id));
+        if (directory == Some(GIVEN_UP) || !is_only_replica(context, partition))
+            && let Some(replica) = self.table.replica(partition)
+        {
+            replica.go_offline("its damaged records are being replaced or given up".to_owned());
+            self.close_for_repair(context, partition, Origin::Online);
+        }
     }
 
     pub(crate) fn retry_repairs(&mut self) {
@@ -277,8 +311,7 @@ impl Replicas {
             return self.load_repaired(context, row, &survey, ending);
         }
         (repair.plan.survey, repair.stage, repair.waits_for) = (Some(survey), Stage::Waiting, None);
-        self.repairs.due.insert(partition);
-        self.reports.consider(partition);
+        self.repairs.reconsider(partition);
     }
 
     /// The files may have changed halfway, so the next attempt surveys them again.
@@ -355,8 +388,8 @@ impl Replicas {
     ) -> Poll<Outcome> {
         let entry = self.table.hosted(partition).filter(|entry| self.directories.is_online(entry.directory()));
         let plan = self.table.peek_repair(partition).map(|repair| &repair.plan);
-        let entry = entry.filter(|_| !plan.is_some_and(Plan::may_be_foreign));
-        let Some(entry) = entry.filter(|entry| !self.is_held(partition) && entry.state().replica().is_some()) else {
+        let entry = entry.filter(|_| !plan.is_some_and(Plan::may_be_foreign) && !self.table.is_held(partition));
+        let Some(entry) = entry.filter(|entry| entry.state().replica().is_some()) else {
             return Ready(Outcome::refused(ErrorCode::REPLICA_NOT_AVAILABLE, ""));
         };
         let [row, _] = entry.rows(partition);

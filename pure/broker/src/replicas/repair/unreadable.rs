@@ -17,14 +17,14 @@
 //! An election gives up the records only if it names the partition. The broker then reads the whole log, and gives up
 //! any further damage too.
 
-use super::Origin;
+use super::Repairs;
 use crate::context::Context;
 use crate::interface::Level;
 use crate::interface::metrics::HealthIssue;
-use crate::replicas::Replicas;
 use crate::replicas::placement::is_only_replica;
+use crate::replicas::table::Table;
 use log::Log;
-use metadata::{GIVEN_UP, names, upgrade};
+use metadata::{names, upgrade};
 use std::ops::Range;
 use types::{Offset, TopicPartition};
 
@@ -41,54 +41,35 @@ pub(in crate::replicas) fn may_serve_damaged(context: &Context, partition: Topic
     !is_internal && is_only_replica(context, partition) && can_repair(context)
 }
 
-impl Replicas {
-    pub(in crate::replicas) fn unreadable_offsets(&self, partition: TopicPartition) -> Vec<Range<Offset>> {
-        let log = self.repairs.unreadable.get(&partition).and_then(|_| self.table.peek(partition)?.log());
+impl Repairs {
+    pub(super) fn unreadable_offsets(&self, table: &Table, partition: TopicPartition) -> Vec<Range<Offset>> {
+        let log = self.unreadable.get(&partition).and_then(|_| table.log(partition));
         log.map(Log::damaged_offsets).unwrap_or_default()
     }
 
     /// For a replica that has just been loaded. Returns whether it has found more damage.
-    pub(in crate::replicas) fn note_unreadable(&mut self, context: &mut Context, partition: TopicPartition) -> bool {
-        let damaged = self.table.peek(partition).and_then(|it| it.log()).map(Log::damaged_offsets).unwrap_or_default();
+    pub fn note_unreadable(&mut self, context: &mut Context, table: &Table, partition: TopicPartition) -> bool {
+        let damaged = table.log(partition).map(Log::damaged_offsets).unwrap_or_default();
         let count = damaged.iter().map(|offsets| offsets.end.minus(offsets.start)).sum();
-        let before = self.repairs.unreadable.remove(&partition);
-        self.repairs.unreadable.extend((count > 0).then_some((partition, count)));
-        let Some(text) = self.describe_unreadable(context, partition) else { return false };
+        let before = self.unreadable.remove(&partition);
+        self.unreadable.extend((count > 0).then_some((partition, count)));
+        let Some(text) = self.describe_unreadable(context, table, partition) else { return false };
         context.log_about(context.about(partition), Level::Error, text);
-        self.checkpoint_soon(context);
+        context.checkpoint_soon();
         before != Some(count)
     }
 
-    /// Closes the log for a repair once the operator has given its damage up, or another replica has the records.
-    pub(in crate::replicas) fn review_unreadable(&mut self, context: &mut Context, partition: TopicPartition) {
-        if self.unreadable_offsets(partition).is_empty() {
-            return;
-        }
-        self.reports.consider(partition);
-        let directory = context.image.partition(partition).and_then(|state| state.directory(context.node.id));
-        if (directory == Some(GIVEN_UP) || !is_only_replica(context, partition))
-            && let Some(replica) = self.table.replica(partition)
-        {
-            replica.go_offline("its damaged records are being replaced or given up".to_owned());
-            self.close_for_repair(context, partition, Origin::Online);
-        }
-    }
-
-    pub(in crate::replicas) fn describe_unreadable(
-        &self,
-        context: &Context,
-        partition: TopicPartition,
-    ) -> Option<String> {
-        let damaged = Some(self.unreadable_offsets(partition)).filter(|damaged| !damaged.is_empty())?;
+    pub fn describe_unreadable(&self, context: &Context, table: &Table, partition: TopicPartition) -> Option<String> {
+        let damaged = Some(self.unreadable_offsets(table, partition)).filter(|damaged| !damaged.is_empty())?;
         let (what, remedy) = (describe(context, partition, &damaged), remedy(context, partition));
         Some(format!(
             "{what}, and has no other copy. Reads of those offsets fail; other reads and writes continue. {remedy}"
         ))
     }
 
-    pub(in crate::replicas) fn unreadable_issue(&self, context: &Context) -> Option<HealthIssue> {
-        let mut all = self.repairs.unreadable.keys().copied().filter(|it| !self.unreadable_offsets(*it).is_empty());
-        let text = self.describe_unreadable(context, all.next()?)?;
+    pub fn unreadable_issue(&self, context: &Context, table: &Table) -> Option<HealthIssue> {
+        let mut all = self.unreadable.keys().copied().filter(|it| !self.unreadable_offsets(table, *it).is_empty());
+        let text = self.describe_unreadable(context, table, all.next()?)?;
         Some(issue(context, &text, &Vec::from_iter(all)))
     }
 }

@@ -211,11 +211,11 @@ impl Replicas {
     }
 
     fn hold(&mut self, context: &mut Context, append: Append) -> Poll<Outcome> {
-        if self.held.bytes() >= HeldMemory::bytes_max(context).min(HELD_BYTES_MAX) {
+        if self.backpressure.held.bytes() >= HeldMemory::bytes_max(context).min(HELD_BYTES_MAX) {
             let reason = "too many requests are waiting for the schema registry".to_owned();
             return self.conclude(context, append, Verdict::Retry(reason));
         }
-        self.held.add(append.to, Held::of(&append.records, append.acknowledge));
+        self.backpressure.held.add(append.to, Held::of(&append.records, append.acknowledge));
         self.schemas.plan_expiry(context, append.until);
         if append.progress.is_some() {
             self.schemas.slices.enqueue(context, append.key());
@@ -255,7 +255,7 @@ impl Replicas {
             }
         };
         context.metrics.append_refused(partition.topic, rejected.code);
-        let log = self.table.peek(partition).and_then(|replica| replica.log());
+        let log = self.table.log(partition);
         Ready(Outcome::Rejected { rejected, log_start_offset: log.map(log::Log::durable_start_offset) })
     }
 
@@ -291,7 +291,7 @@ impl Replicas {
             {
                 let append = queue.pop_front().expect("it was just judged");
                 let to = append.to;
-                self.held.remove(to);
+                self.backpressure.held.remove(to);
                 let outcome = self.conclude(context, append, verdict);
                 context.reply(to, outcome);
             }

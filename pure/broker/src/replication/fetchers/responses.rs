@@ -180,7 +180,7 @@ impl Replication {
                     );
                 }
                 // The checkpointed recovery point must not exceed the log end offset.
-                replicas.checkpoint_soon(context);
+                context.checkpoint_soon();
                 self.after_following(context, replicas, partition);
                 self.refetch_partition(leader, partition);
                 self.wake_fetchers.insert(leader);

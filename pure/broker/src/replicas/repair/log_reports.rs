@@ -10,6 +10,7 @@
 //! | A segment in the middle, with its indexes | Keep their records, but a new replica gets the leader's gap |
 //! | Its first segments | Adopt its log start offset, and delete those records too |
 
+use super::attempt::Repair;
 use crate::context::{Context, Deadline};
 use crate::interface::metrics::HealthIssue;
 use crate::interface::operation::Outcome;
@@ -17,7 +18,6 @@ use crate::interface::repair::{ScrubRequest, ScrubState};
 use crate::log_dir::{CheckpointRow, Freshness};
 use crate::replicas::Replicas;
 use crate::replicas::log_config::is_uploaded;
-use crate::replicas::repair::attempt::Repair;
 use crate::replicas::state::Cause;
 use metadata::Broker;
 use metadata::controller::{Command, LogCondition, LogReport, Reply};
@@ -32,7 +32,7 @@ const REPEAT_MS: u64 = 1_000;
 const RETRY_MS: u64 = 100;
 
 #[derive(Default)]
-pub(super) struct LogReports {
+pub(in crate::replicas) struct LogReports {
     due: BTreeSet<TopicPartition>,
     /// They become due again, until the metadata no longer needs them.
     sent: BTreeSet<TopicPartition>,
@@ -76,71 +76,70 @@ impl LogReports {
 impl Replicas {
     /// The next ReportLogs request, if any. Pass its outcome to `logs_reported`.
     pub(crate) fn next_log_reports(&mut self, context: &mut Context) -> Option<Command> {
-        if self.reports.due.is_empty() || self.reports.is_in_flight || context.stopping {
+        if self.repairs.reports.due.is_empty() || self.repairs.reports.is_in_flight || context.stopping {
             return None;
         }
         let Broker { id: broker, epoch, .. } = *context.image.broker(context.node.id).filter(|it| it.is_alive())?;
         let mut reports = Vec::new();
         while reports.len() < REPORTS_MAX
-            && let Some(partition) = self.reports.due.pop_first()
+            && let Some(partition) = self.repairs.reports.due.pop_first()
         {
             let scrubbed = self.scrub_report(context, partition);
             match self.log_report(context, partition).or(scrubbed) {
                 Some(report) => reports.push(report),
-                None => drop(self.reports.waiting.remove(&partition)),
+                None => drop(self.repairs.reports.waiting.remove(&partition)),
             }
         }
-        self.reports.sent.extend(reports.iter().map(|report| report.partition));
-        self.reports.is_in_flight = !reports.is_empty();
-        self.reports.is_in_flight.then_some(Command::ReportLogs { broker, epoch, now: context.now.at, reports })
+        self.repairs.reports.sent.extend(reports.iter().map(|report| report.partition));
+        self.repairs.reports.is_in_flight = !reports.is_empty();
+        self.repairs.reports.is_in_flight.then_some(Command::ReportLogs { broker, epoch, now: context.now.at, reports })
     }
 
     pub(crate) fn logs_reported(&mut self, context: &mut Context, outcome: Outcome) {
-        self.reports.is_in_flight = false;
+        self.repairs.reports.is_in_flight = false;
         let after_ms = match outcome {
             Outcome::Controller(Reply::ReportLogs(Ok(waiting))) => {
                 for (partition, wait) in waiting {
                     wait.start.into_iter().for_each(|start| self.adopt_start(context, partition, start));
-                    self.reports
-                        .waiting
-                        .extend(self.reports.sent.contains(&partition).then_some((partition, wait.reason)));
+                    let reports = &mut self.repairs.reports;
+                    reports.waiting.extend(reports.sent.contains(&partition).then_some((partition, wait.reason)));
                 }
                 REPEAT_MS
             }
             _ => RETRY_MS,
         };
-        let (at, reports) = (context.now.at.plus_ms(after_ms), &mut self.reports);
+        let (at, reports) = (context.now.at.plus_ms(after_ms), &mut self.repairs.reports);
         if reports.repeat_at.is_none_or(|planned| at < planned) {
             context.reset_timer(&mut reports.repeat_at, at, Deadline::LogReports);
         }
     }
 
     fn adopt_start(&mut self, context: &mut Context, partition: TopicPartition, (epoch, start): (LeaderEpoch, Offset)) {
-        let is_held = self.is_held(partition);
+        let is_held = self.table.is_held(partition);
         let replica = self.table.replica(partition).filter(|replica| replica.leader_epoch() == epoch && !is_held);
         if replica.is_some_and(|replica| replica.adopt_start_offset(context.now, start).is_ok()) {
-            self.checkpoint_soon(context);
-            self.reports.consider(partition);
+            context.checkpoint_soon();
+            self.repairs.reports.consider(partition);
         }
         self.touch(partition);
     }
 
     pub(crate) fn repeat_log_reports(&mut self) {
-        self.reports.repeat_at = None;
-        self.reports.due.append(&mut self.reports.sent);
+        self.repairs.reports.repeat_at = None;
+        self.repairs.reports.due.append(&mut self.repairs.reports.sent);
     }
 
     /// Starts the scrub that a reassignment awaits, and returns a report once it has passed.
     fn scrub_report(&mut self, context: &mut Context, partition: TopicPartition) -> Option<LogReport> {
         let (me, now) = (context.node.id, context.now.at);
-        let since = self.reports.awaited_scrubs.remove(&partition).unwrap_or(now);
+        let since = self.repairs.reports.awaited_scrubs.remove(&partition).unwrap_or(now);
         let state =
             context.image.partition(partition).filter(|state| state.leader.is_some() && state.isr.contains(&me))?;
-        self.table.peek(partition)?.log().filter(|_| context.image.awaited_scrub(state) == Some(me))?;
-        self.reports.awaited_scrubs.insert(partition, since);
+        self.table.log(partition).filter(|_| context.image.awaited_scrub(state) == Some(me))?;
+        self.repairs.reports.awaited_scrubs.insert(partition, since);
         let report = LogReport::unread(partition, state.leader_epoch, LogCondition::Scrubbed);
         let request = ScrubRequest { max_age_ms: now.ms_since(since), from: Offset::ZERO };
-        (self.request_scrub(context, partition, request) != ScrubState::Running).then_some(report)
+        (self.repairs.request_scrub(context, partition, request) != ScrubState::Running).then_some(report)
     }
 
     /// `None` if the controller needs none, or the replica is still loading.
@@ -169,7 +168,8 @@ impl Replicas {
             (Some(_), Completeness::Replaced) if may_be_unmounted() => LogCondition::Missing,
             (Some(_), Completeness::Replaced) => LogCondition::Replaced,
         };
-        let (repair, unreadable) = (self.table.peek_repair(partition), self.unreadable_offsets(partition));
+        let (repair, unreadable) =
+            (self.table.peek_repair(partition), self.repairs.unreadable_offsets(&self.table, partition));
         let is_trusted = state.counts_on(context.node.id) || repair.is_some_and(|it| it.plan.needs_new_epoch(state));
         let is_needed = match context.image.compares_logs(state) {
             true => state.leader.is_none() || condition.has_lost_records() && is_trusted,
