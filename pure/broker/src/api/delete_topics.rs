@@ -7,7 +7,7 @@ use super::split_request::Split;
 use super::{Outcome, Request, Shard, ShardOp, Step, error_fields};
 use crate::interface::operation::UPLOAD_WAIT_MAX_MS;
 use crate::requests::forwarding::Route;
-use crate::shard::topic_deletion::FinalUploads;
+use crate::shard::requests::FinalUploads;
 use ::metadata::acl::{Operation, ResourceType};
 use ::metadata::controller::{Command, Reply, TopicName};
 use ::metadata::{Refused, deletion_protection};

@@ -4,14 +4,12 @@
 use crate::context::{Context, Deadline};
 use crate::coordinators::host::{Host, HostedCoordinator, leader_of, partition_of};
 use crate::coordinators::txn_markers::Markers;
-use crate::interface::job::JobFor;
 use crate::interface::metrics::{HealthIssue, TransactionMetrics};
 use crate::interface::operation::{Outcome, ReplyTo, ShardOp};
 use crate::interface::rpc::{EncodedRpc, Rpc, RpcChannel, RpcError, RpcResult, decode_result};
 use crate::replicas::Replicas;
-use bytes::Bytes;
 use coordinator::transaction::command::AddPartitions;
-use coordinator::transaction::{Command, Coordinator, NamedPartition, Next, Reply};
+use coordinator::transaction::{Command, Coordinator, NamedPartition, Reply};
 use metadata::names::TRANSACTION_STATE;
 use std::collections::VecDeque;
 use std::task::Poll::{self, Pending, Ready};
@@ -59,20 +57,12 @@ impl HostedCoordinator for Coordinator {
     const DUE: Deadline = Deadline::Transactions;
     const POOL: types::memory::Pool = types::memory::Pool::Transactions;
 
-    fn reading(partition: TopicPartition) -> JobFor {
-        JobFor::LoadTransactions(partition)
-    }
-
     fn outcome(reply: Reply) -> Outcome {
         Outcome::Transaction(reply)
     }
 }
 
 impl Transactions {
-    pub(crate) fn host(&mut self) -> &mut Host<Coordinator> {
-        &mut self.host
-    }
-
     /// The partition of `__transaction_state` that a transactional id belongs to, if the topic exists.
     pub(crate) fn partition(context: &Context, id: &str) -> Option<TopicPartition> {
         partition_of(context, TRANSACTION_STATE, id)
@@ -143,43 +133,8 @@ impl Transactions {
         }
     }
 
-    pub(crate) fn was_read(
-        &mut self,
-        context: &mut Context,
-        replicas: &mut Replicas,
-        partition: TopicPartition,
-        read: Result<Bytes, log::DiskError>,
-    ) {
-        self.host.was_read(context, replicas, partition, read);
-        self.begin_marking(context, replicas);
-    }
-
-    /// Handles a waiter whose records are committed or have failed. False if it is not a transaction coordinator's.
-    pub(crate) fn fired(
-        &mut self,
-        context: &mut Context,
-        replicas: &mut Replicas,
-        waiter: u64,
-        code: ErrorCode,
-    ) -> bool {
-        let was_ours = self.host.fired(context, replicas, waiter, code);
-        self.begin_marking(context, replicas);
-        was_ours
-    }
-
     pub(crate) fn tick(&mut self, context: &mut Context, replicas: &mut Replicas) {
         self.host.tick(context, replicas);
-        self.begin_marking(context, replicas);
-    }
-
-    pub(super) fn go_on(
-        &mut self,
-        context: &mut Context,
-        replicas: &mut Replicas,
-        partition: PartitionIndex,
-        next: Next,
-    ) {
-        self.host.go_on(context, replicas, partition, next);
         self.begin_marking(context, replicas);
     }
 
@@ -197,13 +152,6 @@ impl Transactions {
             metrics.oldest = metrics.oldest.into_iter().chain(counts.oldest).min();
         }
         metrics
-    }
-
-    pub(crate) fn memory_issue(&self, context: &Context) -> Option<HealthIssue> {
-        self.host.memory_issue(
-            context,
-            "Reuse transactional ids, run `vltava transaction delete`, or lower transactional.id.expiration.ms",
-        )
     }
 
     /// Names the long-running transactions that block consumers.

@@ -46,7 +46,7 @@ impl Markers {
 }
 
 impl Transactions {
-    /// Starts writing the markers that the coordinators have requested.
+    /// Starts writing the markers that the coordinators have requested. It must follow each call that lets one of them decide.
     pub(super) fn begin_marking(&mut self, context: &mut Context, replicas: &mut Replicas) {
         for (partition, marking) in self.host.take_effects() {
             let key = (partition, marking.id.clone());
@@ -180,7 +180,8 @@ impl Transactions {
         if marking.partitions.is_empty() {
             let next = Next::Marked(marking.id.clone(), marking.producer);
             self.markers.in_flight.remove(key);
-            self.go_on(context, replicas, key.0, next);
+            self.host.go_on(context, replicas, key.0, next);
+            self.begin_marking(context, replicas);
         } else if *pending_nodes == 0 {
             self.plan_marking(context);
         }

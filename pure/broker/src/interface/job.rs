@@ -137,9 +137,11 @@ pub(crate) enum JobFor {
     Warm {
         waiter: u64,
     },
-    LoadGroups(TopicPartition),
-    LoadTransactions(TopicPartition),
-    LoadShareState(TopicPartition),
+    /// For the coordinator of a partition of this internal topic.
+    Load {
+        topic: &'static str,
+        partition: TopicPartition,
+    },
     /// For a replica that moves to another directory.
     Move {
         partition: TopicPartition,

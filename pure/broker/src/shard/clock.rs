@@ -28,8 +28,7 @@ impl Shard {
         self.advance_time(Now { wall: self.context.system_time, ..self.context.now });
         if last.uncertainty_ms() != self.context.time.uncertainty_ms() && self.membership.knows_image() {
             self.replicas.reconfigure(&mut self.context);
-            self.groups.configure(&self.context);
-            self.transactions.configure(&self.context);
+            self.coordinators.configure(&self.context);
         }
     }
 

@@ -4,24 +4,35 @@
 use crate::conditions::{Probes, Reporter, Sampler, Supervisor, has_completed_maintenance};
 use crate::interface::condition::{Awaited, ConditionReport, Findings, MaintenanceRequest, Stall};
 use crate::interface::operation::{ControllerOp, Outcome, ShardOp};
+use crate::interface::rpc::{API_VERSIONS_TAGGED, ECHO_TAG, Rpc, RpcChannel, software_request};
+use crate::interface::security::PeerListener;
 use crate::interface::{ConnId, Level, LogFields, Message};
 use crate::replicas::StallSamples;
 use crate::shard::Shard;
 use crate::shard::requests::Step;
+use bytes::Bytes;
 use metadata::condition::{Condition, Demotion, Fitness, Policy};
 use metadata::controller::{Command, Heartbeat, Reservation};
 use metadata::names::{CONSUMER_OFFSETS, TRANSACTION_STATE};
 use metadata::upgrade;
-use types::{NodeId, ShardId, Timestamp, TopicPartition};
+use std::collections::BTreeMap;
+use types::{Instant, NodeId, ShardId, Timestamp, TopicPartition};
+use wire::ApiVersionsRequest;
 
 /// A client that starts asks for metadata several times within this time.
 const MISLED_MS_MAX: u64 = 2_000;
+/// More than a jumbo frame, so that a path that drops only full packets fails its probe.
+const PADDING: &[u8] = &[0; 10_000];
+/// It includes connecting and authenticating.
+const PROBE_TIMEOUT_MS_MIN: u64 = 3_000;
 
 #[derive(Default)]
 pub(super) struct Conditions {
     stalls: StallSamples,
     pub sampler: Sampler,
     pub probes: Probes,
+    /// When each broker last responded to a probe of the stop check.
+    pub probed_at: BTreeMap<NodeId, Instant>,
     reporter: Reporter,
     /// Only on the active controller.
     pub supervisor: Option<Box<Supervisor>>,
@@ -45,6 +56,28 @@ impl Shard {
             self.supervise();
         } else if findings != Findings::default() {
             context.send_to_shard(ShardId(0), Message::Findings(Box::new(findings)));
+        }
+    }
+
+    /// Sends the probes of other brokers' listeners, on shard 0.
+    fn probe_listeners(&mut self) {
+        if self.context.stopping || !self.membership.knows_image() {
+            return;
+        }
+        for probe in self.conditions.probes.begin(&self.context) {
+            let ((_, to), _) = &probe.clone();
+            let timeout_ms = self.demotion_policy().timeout_ms.max(PROBE_TIMEOUT_MS_MIN);
+            let finish = move |shard: &mut Shard, has_responded| {
+                shard.conditions.probes.finish(shard.context.now.at, &probe, has_responded);
+            };
+            if to.side == PeerListener::Clients {
+                let then = Box::new(move |shard: &mut Shard, result: Result<_, _>| finish(shard, result.is_ok()));
+                self.peers.connect(&mut self.context, to, timeout_ms, then);
+            } else {
+                let (channel, request) = (RpcChannel::Listeners, &padded_request());
+                let rpc = Rpc { to, channel, version: API_VERSIONS_TAGGED, request, timeout_ms };
+                self.send_rpc(&rpc, move |shard, result| finish(shard, result.is_ok()));
+            }
         }
     }
 
@@ -247,4 +280,10 @@ impl Shard {
             self.membership.decide(&mut self.context, &Command::EndMaintenance { node });
         }
     }
+}
+
+fn padded_request() -> ApiVersionsRequest {
+    let mut request = software_request(Default::default());
+    request.unknown_tagged_fields.push(ECHO_TAG, Bytes::from_static(PADDING));
+    request
 }

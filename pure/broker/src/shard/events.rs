@@ -8,8 +8,7 @@ use crate::membership;
 use crate::replicas;
 use crate::requests::peers::Completions;
 use crate::shard::Shard;
-use metadata::names::{CONSUMER_OFFSETS, SHARE_GROUP_STATE};
-use types::{NodeId, ShardId, TopicPartition};
+use types::{NodeId, ShardId};
 use wire::Call;
 
 impl Shard {
@@ -22,16 +21,15 @@ impl Shard {
                 }
                 replicas::Event::Follows { partition, leader: None } => self.replication.stop_following(partition),
                 replicas::Event::MayFetch(partition) => self.replication.resume_follower(&mut self.replicas, partition),
-                replicas::Event::Coordinates { partition, leads } => self.coordinate(partition, leads),
+                replicas::Event::Coordinates { partition, leads } => {
+                    self.coordinators.lead(&mut self.context, &mut self.replicas, partition, leads)
+                }
                 replicas::Event::Marked { partition, producer, commit } => {
-                    self.groups.end_transaction(partition.partition, producer, commit)
+                    self.coordinators.groups.end_transaction(partition.partition, producer, commit)
                 }
                 replicas::Event::Fired { waiter, code } => {
-                    if !self.shares.fired(&mut self.context, &mut self.replicas, waiter)
-                        && !self.groups.host().fired(&mut self.context, &mut self.replicas, waiter, code)
-                        && !self.share_state.host.fired(&mut self.context, &mut self.replicas, waiter, code)
-                    {
-                        self.transactions.fired(&mut self.context, &mut self.replicas, waiter, code);
+                    if !self.shares.fired(&mut self.context, &mut self.replicas, waiter) {
+                        self.coordinators.fired(&mut self.context, &mut self.replicas, waiter, code);
                     }
                 }
                 replicas::Event::AwaitsStartCheckpoint { partition, start } => {
@@ -55,36 +53,18 @@ impl Shard {
         }
     }
 
-    /// A coordinator runs on the leader of its partition.
-    pub(super) fn coordinate(&mut self, partition: TopicPartition, leads: bool) {
-        let (context, replicas) = (&mut self.context, &mut self.replicas);
-        // Only the id of a deleted topic is known.
-        let topic = context.image.topic(partition.topic).map(|topic| topic.name.clone());
-        match (topic.as_deref(), leads) {
-            (Some(CONSUMER_OFFSETS), true) => self.groups.begin(context, replicas, partition),
-            (Some(CONSUMER_OFFSETS), false) => self.groups.host().unhost(context, partition.partition),
-            (Some(SHARE_GROUP_STATE), leads) => self.share_state.lead(context, replicas, partition, leads),
-            (Some(_), leads) => self.transactions.lead(context, replicas, partition, leads),
-            (None, _) => {
-                self.groups.host().unhost_deleted(context);
-                self.transactions.host().unhost_deleted(context);
-                self.share_state.host.unhost_deleted(context);
-            }
-        }
-    }
-
     /// Runs the operations and RPCs of the transaction coordinators.
     pub(crate) fn route_transaction_events(&mut self) {
-        while let Some(events) = self.transactions.next_event() {
+        while let Some(events) = self.coordinators.transactions.next_event() {
             match events {
                 coordinators::Event::Perform { shard_ops, then } => {
                     self.run_all_internal(shard_ops, |shard, outcomes| {
-                        then(&mut shard.transactions, &mut shard.context, &mut shard.replicas, outcomes);
+                        then(&mut shard.coordinators.transactions, &mut shard.context, &mut shard.replicas, outcomes);
                     });
                 }
                 coordinators::Event::SendRpc { encoded, then } => {
                     let then = Box::new(|shard: &mut Shard, result| {
-                        then(&mut shard.transactions, &mut shard.context, &mut shard.replicas, result)
+                        then(&mut shard.coordinators.transactions, &mut shard.context, &mut shard.replicas, result)
                     });
                     self.peers.send_rpc(&mut self.context, encoded, then);
                 }

@@ -1,7 +1,7 @@
 //! Collects metrics and health issues from the shard's modules.
 
 use crate::health;
-use crate::interface::metrics::{ClusterMetrics, HealthIssue, MetricsSnapshot, ShareMetrics, SharePosition};
+use crate::interface::metrics::{ClusterMetrics, HealthIssue, MetricsSnapshot};
 use crate::requests::fetch_session::TopicKey;
 use crate::shard::Shard;
 use types::ShardId;
@@ -42,25 +42,13 @@ impl Shard {
             all.extend(health::registry_memory(&self.context));
             all.extend(self.clock_check.health_issue(&self.context));
         }
-        all.extend(self.groups.health_issues(&self.context));
-        all.extend(self.transactions.health_issues(&self.context));
-        all.extend(self.groups.memory_issue(&self.context));
-        all.extend(self.transactions.memory_issue(&self.context));
+        all.extend(self.coordinators.health_issues(&self.context));
         all.extend(self.shares.health_issues(&self.context));
         all.extend(self.health.advertised_address.health_issue(self.context.now.at));
         all.extend(self.health.foreign_cluster.health_issue(&self.context));
         all.extend(self.health.refused.health_issues(self.context.now.at));
         all.extend(self.health.unauthenticated.health_issues(self.context.now.at));
         all
-    }
-
-    fn share_positions(&self) -> Vec<SharePosition> {
-        let positions = self.share_state.positions().into_iter().filter_map(|(key, start_offset, complete)| {
-            let (topic, partition) =
-                (self.context.image.topic(key.partition.topic)?.name.clone(), key.partition.partition);
-            Some(SharePosition { group: key.group, topic, partition, start_offset, complete: complete.into() })
-        });
-        positions.collect()
     }
 
     /// Adds the Fetch requests that the sessions report to the metrics of their topics.
@@ -122,9 +110,9 @@ impl Shard {
             restore_point_age_ms: self.backups.restore_point_age_ms(self.context.now.wall),
             repairs: metrics.repairs,
             producer_ids: self.replicas.producer_ids(&self.context),
-            groups: self.groups.metrics(),
-            transactions: self.transactions.metrics(),
-            shares: ShareMetrics { positions: self.share_positions(), ..self.shares.metrics(&self.context) },
+            groups: self.coordinators.groups.metrics(),
+            transactions: self.coordinators.transactions.metrics(),
+            shares: self.shares.metrics(&self.context, self.coordinators.share_state.positions(&image)),
         }
     }
 }

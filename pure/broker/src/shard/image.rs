@@ -44,7 +44,7 @@ impl Shard {
         if delta.changes_broker_settings() {
             self.take_settings();
         } else if delta.features {
-            self.transactions.configure(&self.context);
+            self.coordinators.transactions.configure(&self.context);
         }
         if !delta.configs.is_empty() || delta.brokers.contains(&self.context.node.id) {
             self.membership.report_cordons(&mut self.context);
@@ -82,10 +82,10 @@ impl Shard {
             }
         }
         if !deleted.is_empty() {
-            self.groups.forget_offsets(&mut self.context, &mut self.replicas, &deleted);
+            self.coordinators.groups.forget_offsets(&mut self.context, &mut self.replicas, &deleted);
         }
-        self.groups.image_changed(&self.context, &last, delta);
-        self.share_state.image_changed(&mut self.context, &mut self.replicas, delta);
+        self.coordinators.groups.image_changed(&self.context, &last, delta);
+        self.coordinators.share_state.image_changed(&mut self.context, &mut self.replicas, delta);
         self.shares.image_changed(&mut self.context, &mut self.replicas, delta);
         if !delta.brokers.is_empty() && self.context.time.confirmed().is_none() {
             self.clock_check.request();
@@ -107,8 +107,7 @@ impl Shard {
     /// Applies the image's dynamic configs to the settings.
     fn take_settings(&mut self) {
         self.context.settings = EffectiveSettings::new(self.context.given.with_dynamic(&self.context.image));
-        self.groups.configure(&self.context);
-        self.transactions.configure(&self.context);
+        self.coordinators.configure(&self.context);
         if self.context.me == ShardId(0) {
             self.health.configuration.compare(&mut self.context);
         }

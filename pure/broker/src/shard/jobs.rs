@@ -38,14 +38,8 @@ impl Shard {
             (JobFor::Warm { waiter }, JobDone::Warmed(result)) => {
                 self.replicas.warmed(&mut self.context, waiter, result)
             }
-            (JobFor::LoadGroups(partition), JobDone::Read(read)) => {
-                self.groups.host().was_read(&mut self.context, &mut self.replicas, partition, read)
-            }
-            (JobFor::LoadTransactions(partition), JobDone::Read(read)) => {
-                self.transactions.was_read(&mut self.context, &mut self.replicas, partition, read)
-            }
-            (JobFor::LoadShareState(partition), JobDone::Read(read)) => {
-                self.share_state.host.was_read(&mut self.context, &mut self.replicas, partition, read)
+            (JobFor::Load { topic, partition }, JobDone::Read(read)) => {
+                self.coordinators.was_read(&mut self.context, &mut self.replicas, (topic, partition), read)
             }
             (JobFor::Move { partition, id }, JobDone::Read(read)) => {
                 self.replicas.move_read(&mut self.context, partition, id, read)

@@ -6,7 +6,6 @@
 mod balancing;
 mod clock;
 mod conditions;
-mod diagnostics;
 mod events;
 mod fetch_sessions;
 mod forwarding;
@@ -14,9 +13,7 @@ mod health;
 mod image;
 mod internal_requests;
 mod jobs;
-mod listener_probes;
-mod memory;
-mod mirror_queries;
+mod queries;
 mod repair;
 pub(crate) mod requests;
 pub(crate) mod share;
@@ -24,7 +21,7 @@ pub(crate) mod share_state;
 mod shareable_settings;
 mod shutdown;
 mod stop_check;
-pub(crate) mod topic_deletion;
+mod topic_deletion;
 mod topics;
 mod uploads;
 mod usage;
@@ -34,8 +31,7 @@ use crate::balancer;
 use crate::checkpoints::Checkpoints;
 use crate::clock_check::ClockCheck;
 use crate::context::{Context, Deadline};
-use crate::coordinators::share_state::ShareState;
-use crate::coordinators::{Groups, Transactions};
+use crate::coordinators::Coordinators;
 use crate::health::Health;
 use crate::interface::audit::AuditFilter;
 use crate::interface::clock::ClusterTime;
@@ -65,10 +61,9 @@ use metadata::acl::Authorizer;
 use metadata::config::Settings;
 use metadata::controller::Command;
 use metadata::names::{CONSUMER_OFFSETS, TRANSACTION_STATE};
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::task::Poll::{self, Pending, Ready};
-use types::{ErrorCode, Instant, NodeId, Now, PartitionIndex, Rng, ShardId, TopicPartition};
+use types::{ErrorCode, Instant, Now, PartitionIndex, Rng, ShardId, TopicPartition};
 
 pub(crate) struct Shard {
     pub(crate) context: Context,
@@ -86,19 +81,14 @@ pub(crate) struct Shard {
     pub(crate) peers: Peers<Shard>,
     pub(crate) replicas: Replicas,
     pub(crate) replication: Replication,
-    pub(crate) groups: Groups,
-    pub(crate) transactions: Transactions,
-    pub(crate) share_state: ShareState,
+    coordinators: Coordinators,
     pub(crate) shares: Shares,
     pub(crate) membership: Membership,
     pub(crate) health: Health,
     clock_check: ClockCheck,
     conditions: conditions::Conditions,
     shutdown: shutdown::Shutdown,
-    /// When each broker last responded to a probe of the stop check.
-    probed_at: BTreeMap<NodeId, Instant>,
-    diagnoses: diagnostics::Waiting,
-    mirror_queries: diagnostics::Waiting,
+    queries: queries::Queries,
     backups: Backups,
     balancing: balancing::Balancing,
     checkpoints: Checkpoints,
@@ -135,8 +125,7 @@ impl Shard {
         Shard {
             connections: Connections::new(&context),
             fetch_sessions: Sessions::new(me, slots, memory, context.node.follower_session_bytes.clone()),
-            diagnoses: BTreeMap::new(),
-            mirror_queries: BTreeMap::new(),
+            queries: Default::default(),
             quotas: Quotas::new(&context.settings),
             client_metrics: PushedMetrics::new(&context),
             checkpoints: Checkpoints::new(me, &parts.directories),
@@ -153,15 +142,12 @@ impl Shard {
             forwardings: Forwardings::default(),
             peers: Peers::default(),
             replication: Replication::default(),
-            groups: Groups::default(),
-            transactions: Transactions::default(),
-            share_state: ShareState::default(),
+            coordinators: Coordinators::default(),
             membership: parts.membership,
             health: Health::default(),
             clock_check: ClockCheck::default(),
             conditions: Default::default(),
             shutdown: Default::default(),
-            probed_at: BTreeMap::new(),
         }
     }
 
@@ -308,7 +294,7 @@ impl Shard {
             let has_events = self.replicas.has_events()
                 || self.replicas.has_touched()
                 || self.membership.has_events()
-                || self.transactions.has_events();
+                || self.coordinators.transactions.has_events();
             if !fired && !routed && !has_events && self.context.done.is_empty() && !self.connections.has_ready() {
                 break;
             }
@@ -325,11 +311,7 @@ impl Shard {
                 Deadline::PauseCheck => self.context.check_pause(),
                 Deadline::Call(call) => self.finish(call),
                 Deadline::Waiter(waiter) => {
-                    let (context, replicas) = (&mut self.context, &mut self.replicas);
-                    if !self.groups.host().give_up_committing(context, replicas, waiter)
-                        && !self.transactions.host().give_up_committing(context, replicas, waiter)
-                        && !self.share_state.host.give_up_committing(context, replicas, waiter)
-                    {
+                    if !self.coordinators.give_up(&mut self.context, &mut self.replicas, waiter) {
                         self.replicas.give_up(&mut self.context, waiter);
                     }
                 }
@@ -344,12 +326,12 @@ impl Shard {
                 Deadline::CheckpointPace => self.drive_checkpoints(),
                 Deadline::Retention => self.replicas.continue_retention(&mut self.context),
                 Deadline::CheckpointOnce => self.checkpoints.request_now(),
-                Deadline::Groups => self.groups.host().tick(&mut self.context, &mut self.replicas),
+                Deadline::Groups => self.coordinators.groups.host.tick(&mut self.context, &mut self.replicas),
                 Deadline::ShareState(timer) => self.share_state_timer(timer),
                 Deadline::Share(timer) => self.shares.on_timer(&mut self.context, &mut self.replicas, timer),
-                Deadline::Transactions => self.transactions.tick(&mut self.context, &mut self.replicas),
-                Deadline::TransactionsAgain => self.transactions.retry_requests(&mut self.context),
-                Deadline::Markers => self.transactions.mark_again(&mut self.context, &mut self.replicas),
+                Deadline::Transactions => self.coordinators.transactions.tick(&mut self.context, &mut self.replicas),
+                Deadline::TransactionsAgain => self.coordinators.transactions.retry_requests(&mut self.context),
+                Deadline::Markers => self.coordinators.transactions.mark_again(&mut self.context, &mut self.replicas),
                 Deadline::Link(link) => {
                     let completions = self.peers.check(&mut self.context, link);
                     self.complete_rpcs(completions);
@@ -368,7 +350,7 @@ impl Shard {
                     self.fetch_sessions.expire_implicit(self.context.now.at);
                     self.fetch_sessions.expire_followers(self.context.now.at);
                     self.compare_clocks();
-                    self.review_coordinator_memory();
+                    self.coordinators.review_memory(&mut self.context, &mut self.replicas);
                     self.check_health();
                 }
                 Deadline::Moves => self.replicas.retry_moves(&mut self.context),
@@ -535,13 +517,14 @@ impl Shard {
                 Ready(Outcome::refused(ErrorCode::COORDINATOR_NOT_AVAILABLE, "this broker's metadata is outdated"))
             }
             ShardOp::Group { partition, command, verified } => {
-                self.groups.perform(&mut self.context, &mut self.replicas, partition, *command, verified, to)
+                let groups = &mut self.coordinators.groups;
+                groups.perform(&mut self.context, &mut self.replicas, partition, *command, verified, to)
             }
             ShardOp::Transaction { partition, command } => {
-                self.transactions.perform(&mut self.context, &mut self.replicas, partition, *command, to)
+                self.coordinators.transactions.perform(&mut self.context, &mut self.replicas, partition, *command, to)
             }
             ShardOp::Rationed { principal, op } => {
-                self.refusal_of_state(&principal, &op).map_or_else(|| self.perform(*op, to), Ready)
+                self.coordinators.refusal(&self.context, &principal, &op).map_or_else(|| self.perform(*op, to), Ready)
             }
             ShardOp::ShareState(op) => self.perform_share_state(*op, to),
             ShardOp::Share(op) => self.shares.perform(&mut self.context, &mut self.replicas, *op, to),
@@ -550,7 +533,9 @@ impl Shard {
             ShardOp::Load { .. } => Ready(self.replicas.sample_load(&self.context)),
             ShardOp::Health { .. } => Ready(Outcome::Health(self.health_issues())),
             ShardOp::Usage { window, .. } => Ready(Outcome::Usage(self.report_usage(window))),
-            ShardOp::QueryMirror { query, may_alter } => self.query_mirror(query, may_alter, to),
+            ShardOp::QueryMirror { query, may_alter } => {
+                self.queries.query_mirror(&mut self.context, query, may_alter, to)
+            }
             ShardOp::Diagnose { node } => self.diagnose(node, to),
             ShardOp::Unfinished { .. } => Ready(Outcome::Health(self.unfinished_work())),
             ShardOp::Uploads { flushes, .. } => Ready(Outcome::Uploads(self.replicas.uploads(&self.context, flushes))),

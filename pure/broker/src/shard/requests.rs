@@ -12,12 +12,13 @@ use crate::requests::quotas::Throttler;
 use crate::requests::unsupported::Unsupported;
 use crate::requests::{ReadHeader, Refused, Request, SlotId, calls};
 use crate::shard::Shard;
-use crate::shard::topic_deletion::FinalUploads;
 use bytes::Bytes;
 use std::collections::BTreeMap;
 use std::task::Poll::{Pending, Ready};
-use types::ShardId;
 use types::codec::{DecodeError, Reader};
+use types::fair_share::is_scarce;
+use types::memory::Pool;
+use types::{Instant, ShardId, TopicPartition};
 use wire::ApiKey;
 
 pub(crate) type Step = calls::Step<Shard>;
@@ -42,6 +43,12 @@ pub(crate) struct Api {
     pub refuse_envelope: fn(&Request) -> Step,
     /// Handles a raw SASL token, which is not framed as a request.
     pub on_raw_sasl: fn(&mut Shard, ConnId, Bytes) -> Step,
+}
+
+/// The partitions that a request would delete, and how long it may wait for them.
+pub(crate) struct FinalUploads {
+    pub partitions: Vec<TopicPartition>,
+    pub until: Instant,
 }
 
 impl Shard {
@@ -264,6 +271,22 @@ impl Shard {
         // The next response is that of another request.
         self.context.metrics.response = Default::default();
         None
+    }
+
+    /// Adds the connection's principal to a coordinator's command while its pool is scarce.
+    #[inline]
+    fn ration(&self, connection: ConnId, shard_op: ShardOp) -> ShardOp {
+        let pool = match shard_op {
+            ShardOp::Group { .. } => Pool::Groups,
+            ShardOp::Transaction { .. } => Pool::Transactions,
+            _ => return shard_op,
+        };
+        if is_scarce(&self.context.node.memory, pool)
+            && let Some(peer) = self.connections.peer(connection)
+        {
+            return ShardOp::Rationed { principal: peer.requester.principal.clone(), op: Box::new(shard_op) };
+        }
+        shard_op
     }
 
     /// Delivers an outcome to its call, on this shard or another.

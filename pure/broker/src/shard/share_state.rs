@@ -27,10 +27,10 @@ impl Shard {
     pub(crate) fn perform_share_state(&mut self, op: Op, to: ReplyTo) -> Poll<Outcome> {
         match op {
             Op::Local { partition, command } => {
-                self.share_state.perform(&mut self.context, &mut self.replicas, partition, command, to)
+                self.coordinators.share_state.perform(&mut self.context, &mut self.replicas, partition, command, to)
             }
             Op::Call(command) => {
-                self.share_state.persister.submit(self.context.now.at, command, to);
+                self.coordinators.share_state.persister.submit(self.context.now.at, command, to);
                 Pending
             }
             Op::EndOffsets { leader, partitions } => self.request_end_offsets(leader, &partitions, to),
@@ -54,11 +54,11 @@ impl Shard {
 
     pub(crate) fn share_state_timer(&mut self, timer: Timer) {
         match timer {
-            Timer::Coordinators => self.share_state.host.tick(&mut self.context, &mut self.replicas),
-            Timer::Retry => self.share_state.persister.end_backoffs(self.context.now.at),
+            Timer::Coordinators => self.coordinators.share_state.host.tick(&mut self.context, &mut self.replicas),
+            Timer::Retry => self.coordinators.share_state.persister.end_backoffs(self.context.now.at),
             Timer::Prune => {
-                for (partition, before) in self.share_state.pruning.take_flushed(&mut self.context, &mut self.replicas)
-                {
+                let pruning = &mut self.coordinators.share_state.pruning;
+                for (partition, before) in pruning.take_flushed(&mut self.context, &mut self.replicas) {
                     // After a failure the next interval tries again.
                     let upload_until = self.context.now.at.plus_ms(UPLOAD_WAIT_MAX_MS);
                     let op = PartitionOp::DeleteRecords { before, upload_until };
@@ -70,11 +70,11 @@ impl Shard {
 
     /// Returns whether there was anything to do.
     pub(crate) fn route_share_state_events(&mut self) -> bool {
-        let had_effects = self.share_state.run_effects(&mut self.context, &mut self.replicas);
-        if !self.share_state.persister.has_work() {
+        let had_effects = self.coordinators.share_state.run_effects(&mut self.context, &mut self.replicas);
+        if !self.coordinators.share_state.persister.has_work() {
             return had_effects;
         }
-        while let Some(action) = self.share_state.persister.next_action(&mut self.context) {
+        while let Some(action) = self.coordinators.share_state.persister.next_action(&mut self.context) {
             self.run_persister_action(action);
         }
         true
@@ -85,20 +85,20 @@ impl Shard {
             Action::CreateTopic => {
                 let create = ControllerOp::AutoCreate(vec![Text::from_static(SHARE_GROUP_STATE)]);
                 self.run_internal(ShardOp::Controller(Box::new(create)), |shard, _| {
-                    shard.share_state.persister.topic_requested();
+                    shard.coordinators.share_state.persister.topic_requested();
                 });
             }
             Action::Local { partition, call } => {
                 let op = Op::Local { partition, command: call.command.clone() };
                 self.run_internal(ShardOp::ShareState(Box::new(op)), |shard, outcome| {
-                    shard.share_state.persister.complete(&mut shard.context, call, reply_of(outcome));
+                    shard.coordinators.share_state.persister.complete(&mut shard.context, call, reply_of(outcome));
                 });
             }
             Action::Send { to, route, calls } => {
                 let encoded = rpc::encode(&self.context, &to, route.kind, &route.group, &calls);
                 let then = Box::new(move |shard: &mut Shard, response| {
                     let replies = rpc::decode(route.kind, calls, response);
-                    shard.share_state.persister.complete_request(&mut shard.context, &route, replies);
+                    shard.coordinators.share_state.persister.complete_request(&mut shard.context, &route, replies);
                 });
                 self.peers.send_rpc(&mut self.context, encoded, then);
             }
@@ -107,7 +107,7 @@ impl Shard {
 
     /// Returns whether there was anything to do.
     pub(crate) fn route_group_effects(&mut self) -> bool {
-        let effects = self.groups.host().take_effects();
+        let effects = self.coordinators.groups.host.take_effects();
         let has_effects = !effects.is_empty();
         for (partition, effect) in effects {
             self.run_share_effect(partition, effect);
@@ -119,7 +119,7 @@ impl Shard {
     fn run_share_effect(&mut self, partition: PartitionIndex, StateRequest { ticket, commands }: StateRequest) {
         self.run_all_internal(commands.into_iter().map(call_op).collect(), move |shard, outcomes| {
             let completed = Next::Completed(ticket, outcomes.into_iter().map(reply_of).collect());
-            shard.groups.host().go_on(&mut shard.context, &mut shard.replicas, partition, completed);
+            shard.coordinators.groups.host.go_on(&mut shard.context, &mut shard.replicas, partition, completed);
         });
     }
 }

@@ -58,14 +58,14 @@ impl Shard {
     /// ZooKeeper shows a hung broker only when its session expires.
     fn probe_brokers(&mut self) {
         let (image, request) = (self.context.image.clone(), &ApiVersionsRequest::default());
-        self.probed_at.retain(|node, _| image.broker(*node).is_some());
+        self.conditions.probed_at.retain(|node, _| image.broker(*node).is_some());
         for node in image.alive_brokers().map(|broker| broker.id) {
             let Some(to) = &self.context.broker_address(node).filter(|_| node != self.context.node.id) else {
                 continue;
             };
             let rpc = Rpc { to, channel: RpcChannel::StopCheck, version: 0, request, timeout_ms: OBSERVATION_MS };
             self.send_rpc(&rpc, move |shard, result| {
-                shard.probed_at.extend(result.is_ok().then_some((node, shard.context.now.at)));
+                shard.conditions.probed_at.extend(result.is_ok().then_some((node, shard.context.now.at)));
                 shard.peers.close_idle(&mut shard.context, RpcChannel::StopCheck);
             });
         }
@@ -100,7 +100,7 @@ impl Shard {
                 }
             }
             (before, _) if is_zookeeper(&before) => {
-                let responded = self.probed_at.iter().filter(|(_, at)| **at >= began).map(|(node, _)| *node);
+                let responded = self.conditions.probed_at.iter().filter(|(_, at)| **at >= began).map(|(node, _)| *node);
                 Observed::ZooKeeper { running: responded.chain([self.context.node.id]).collect() }
             }
             _ => Observed::Nothing,

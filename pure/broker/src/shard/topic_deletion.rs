@@ -10,7 +10,7 @@ use crate::requests::calls::Until;
 use crate::requests::forwarding::Route;
 use crate::shard::Shard;
 use crate::shard::internal_requests::INTERNAL;
-use crate::shard::requests::{Call, Step};
+use crate::shard::requests::{Call, FinalUploads, Step};
 use bytes::Bytes;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -24,12 +24,6 @@ const RESPONSE_MS: u64 = 500;
 /// The first with a timeout.
 const LIST_OFFSETS_VERSION: i16 = 10;
 const LATEST: i64 = -1;
-
-/// The partitions that a request would delete, and how long it may wait for them.
-pub(crate) struct FinalUploads {
-    pub partitions: Vec<TopicPartition>,
-    pub until: Instant,
-}
 
 /// Each outstanding call holds a reference, and the last one releases the request.
 struct HeldRequest {

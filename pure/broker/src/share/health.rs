@@ -3,14 +3,14 @@
 use super::hosted::Hosted;
 use super::{Shares, out_of_memory};
 use crate::context::Context;
-use crate::interface::metrics::{HealthIssue, ShareMetrics, SharePartitionMetrics};
+use crate::interface::metrics::{HealthIssue, ShareMetrics, SharePartitionMetrics, SharePosition};
 use types::Instant;
 
 /// A shorter failure is expected during a leader election.
 const REPORT_AFTER_MS: u64 = 10_000;
 
 impl Shares {
-    pub fn metrics(&self, context: &Context) -> ShareMetrics {
+    pub fn metrics(&self, context: &Context, positions: Vec<SharePosition>) -> ShareMetrics {
         let partition = |hosted: &Hosted| {
             let counts = hosted.state.as_ref()?.counts();
             Some(SharePartitionMetrics {
@@ -25,7 +25,7 @@ impl Shares {
             sessions: self.sessions.count(),
             records: self.counters,
             partitions: self.hosted.values().filter_map(partition).collect(),
-            positions: Vec::new(),
+            positions,
         }
     }
 

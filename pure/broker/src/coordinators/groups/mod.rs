@@ -7,7 +7,6 @@ mod streams_config;
 
 use crate::context::{Context, Deadline};
 use crate::coordinators::host::{Host, HostedCoordinator, partition_of, place};
-use crate::interface::job::JobFor;
 use crate::interface::metrics::{GroupMetrics, HealthIssue};
 use crate::interface::operation::{Outcome, ReplyTo, ShardOp};
 use crate::replicas::Replicas;
@@ -29,7 +28,7 @@ const EXPIRY_WARNING_MS: i64 = 24 * 60 * 60 * 1000;
 
 #[derive(Default)]
 pub(crate) struct Groups {
-    host: Host<Coordinator>,
+    pub host: Host<Coordinator>,
     /// A copy of the broker's settings that snapshots share.
     settings: Option<Arc<Settings>>,
 }
@@ -38,20 +37,12 @@ impl HostedCoordinator for Coordinator {
     const TOPIC: &'static str = CONSUMER_OFFSETS;
     const DUE: Deadline = Deadline::Groups;
 
-    fn reading(partition: TopicPartition) -> JobFor {
-        JobFor::LoadGroups(partition)
-    }
-
     fn outcome(reply: Reply) -> Outcome {
         Outcome::Group(reply)
     }
 }
 
 impl Groups {
-    pub(crate) fn host(&mut self) -> &mut Host<Coordinator> {
-        &mut self.host
-    }
-
     /// The partition of `__consumer_offsets` that a group belongs to, if the topic exists.
     pub(crate) fn partition(context: &Context, group: &str) -> Option<TopicPartition> {
         partition_of(context, CONSUMER_OFFSETS, group)
@@ -156,10 +147,6 @@ impl Groups {
 
     pub(crate) fn metrics(&self) -> Vec<GroupMetrics> {
         self.host.machines().flat_map(metrics).collect()
-    }
-
-    pub(crate) fn memory_issue(&self, context: &Context) -> Option<HealthIssue> {
-        self.host.memory_issue(context, "Delete unused groups, or lower offsets.retention.minutes")
     }
 
     /// Names the groups whose offsets expired recently.

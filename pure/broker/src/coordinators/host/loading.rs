@@ -2,7 +2,7 @@
 
 use crate::context::Context;
 use crate::coordinators::host::{Host, Hosted, HostedCoordinator, State, end_offset};
-use crate::interface::job::Job;
+use crate::interface::job::{Job, JobFor};
 use crate::interface::{Level, LogFields};
 use crate::replicas::Replicas;
 use bytes::Bytes;
@@ -84,7 +84,7 @@ impl<M: HostedCoordinator> Host<M> {
             Ok(slice) if slice.length() > 0 => match replica.check_base_offset(offset, &slice.pieces[0]) {
                 Ok(()) => {
                     self.reads.insert(partition, hosted.generation);
-                    context.start_job(M::reading(partition), Job::Read(slice.pieces));
+                    context.start_job(JobFor::Load { topic: M::TOPIC, partition }, Job::Read(slice.pieces));
                 }
                 Err(error) => self.fail_loading(context, partition, &error.to_string()),
             },

@@ -10,7 +10,6 @@ mod memory;
 use crate::context::{Context, Deadline};
 use crate::interface::Level;
 use crate::interface::delayed::{Wait, Waiting};
-use crate::interface::job::JobFor;
 use crate::interface::operation::{Outcome, ReplyTo};
 use crate::replicas::Replicas;
 use batches::append_batch;
@@ -32,8 +31,6 @@ pub(crate) trait HostedCoordinator: Machine {
     const POOL: Pool = Pool::Groups;
     /// The setting that limits how long a reply waits for its records to be committed.
     const COMMIT_TIMEOUT: metadata::config::Setting<i64> = setting!("offsets.commit.timeout.ms");
-
-    fn reading(partition: TopicPartition) -> JobFor;
 
     fn outcome(reply: Self::Reply) -> Outcome;
 }

@@ -9,7 +9,7 @@ pub(crate) use persister::{Action, Call};
 
 use crate::context::{Context, Deadline};
 use crate::coordinators::host::{Host, HostedCoordinator, partition_of, place};
-use crate::interface::job::JobFor;
+use crate::interface::metrics::SharePosition;
 use crate::interface::operation::{Outcome, ReplyTo, ShardOp};
 use crate::interface::share_state::{Op, Reply, Timer};
 use crate::replicas::Replicas;
@@ -19,8 +19,9 @@ use metadata::names::SHARE_GROUP_STATE;
 use persister::Persister;
 use pruning::Pruning;
 use std::task::Poll;
-use types::{Offset, PartitionIndex, Text, TopicPartition};
+use types::{PartitionIndex, Text, TopicPartition};
 
+#[derive(Default)]
 pub(crate) struct ShareState {
     pub host: Host<Coordinator>,
     pub persister: Persister,
@@ -32,19 +33,8 @@ impl HostedCoordinator for Coordinator {
     const DUE: Deadline = Deadline::ShareState(Timer::Coordinators);
     const COMMIT_TIMEOUT: metadata::config::Setting<i64> = setting!("share.coordinator.write.timeout.ms");
 
-    fn reading(partition: TopicPartition) -> JobFor {
-        JobFor::LoadShareState(partition)
-    }
-
     fn outcome(reply: share_state::Reply) -> Outcome {
         Outcome::ShareState(Box::new(Reply::State(reply)))
-    }
-}
-
-impl Default for ShareState {
-    fn default() -> Self {
-        let (persister, pruning) = (Persister::default(), Pruning::default());
-        ShareState { host: Host::default(), persister, pruning }
     }
 }
 
@@ -117,11 +107,16 @@ impl ShareState {
         });
     }
 
-    /// The start offset and the delivery complete count of each share partition that has a start offset.
-    pub(crate) fn positions(&self) -> Vec<(Key, Offset, i32)> {
+    /// The progress of each share partition that has a start offset.
+    pub(crate) fn positions(&self, image: &metadata::Image) -> Vec<SharePosition> {
         let states = self.host.machines().filter(|machine| machine.is_loaded()).flat_map(Coordinator::states);
         let started = states.filter(|(_, state)| state.start_offset != share_state::UNINITIALIZED_OFFSET);
-        started.map(|(key, state)| (key.clone(), state.start_offset, state.delivery_complete_count.max(0))).collect()
+        let positions = started.filter_map(|(key, state)| {
+            let (group, topic) = (key.group.clone(), image.topic(key.partition.topic)?.name.clone());
+            let (start_offset, complete) = (state.start_offset, state.delivery_complete_count.max(0).into());
+            Some(SharePosition { group, topic, partition: key.partition.partition, start_offset, complete })
+        });
+        positions.collect()
     }
 
     /// The configs of the broker or of the topic may have changed.

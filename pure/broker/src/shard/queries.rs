@@ -1,26 +1,46 @@
-//! Gathers a node's part of a bug report on shard 0: from the shell, or from another node.
+//! The queries that shard 0 relays to the shell or to another node: for a node's part of a bug report, and to the mirror worker.
 
+use crate::context::Context;
 use crate::interface::diagnostics::Diagnostics;
 use crate::interface::operation::{Outcome, ReplyTo};
 use crate::interface::rpc::{API_VERSIONS_TAGGED, Address, Rpc, RpcChannel, RpcError, software_request};
 use crate::interface::{Output, Ticket};
 use crate::shard::{Shard, shareable_settings};
+use bytes::Bytes;
 use std::collections::{BTreeMap, BTreeSet};
 use std::task::Poll::{self, Pending, Ready};
 use types::{ErrorCode, NodeId};
 use wire::{ApiKey, DescribeDiagnosticsRequest, DescribeDiagnosticsResponse, own_apis};
 
 /// Each may hold the text of all metrics.
-const PENDING_MAX: usize = 2;
+const DIAGNOSES_MAX: usize = 2;
+const MIRROR_QUERIES_MAX: usize = 64;
 const PROBE_TIMEOUT_MS: u64 = 3_000;
 const TIMEOUT_MS: u64 = 15_000;
 
 /// The requests that wait for the shell or for another node.
-pub(super) type Waiting = BTreeMap<Ticket, ReplyTo>;
+#[derive(Default)]
+pub(super) struct Queries {
+    diagnoses: BTreeMap<Ticket, ReplyTo>,
+    mirror: BTreeMap<Ticket, ReplyTo>,
+}
+
+impl Queries {
+    pub fn query_mirror(&mut self, context: &mut Context, query: Bytes, may_alter: bool, to: ReplyTo) -> Poll<Outcome> {
+        if self.mirror.len() >= MIRROR_QUERIES_MAX {
+            let message = "too many mirror queries are running";
+            return Ready(Outcome::refused(ErrorCode::THROTTLING_QUOTA_EXCEEDED, message));
+        }
+        let ticket = Ticket(context.next_id());
+        self.mirror.insert(ticket, to);
+        context.out.push(Output::QueryMirror { ticket, query, may_alter });
+        Pending
+    }
+}
 
 impl Shard {
     pub(super) fn diagnose(&mut self, node: NodeId, to: ReplyTo) -> Poll<Outcome> {
-        if self.diagnoses.len() >= PENDING_MAX {
+        if self.queries.diagnoses.len() >= DIAGNOSES_MAX {
             return Ready(Outcome::refused(
                 ErrorCode::THROTTLING_QUOTA_EXCEEDED,
                 "other diagnostics are being gathered",
@@ -35,7 +55,7 @@ impl Shard {
             let message = format!("node {node} is neither an unfenced Vltava broker nor a Vltava voter");
             return Ready(Outcome::refused(ErrorCode::BROKER_NOT_AVAILABLE, message));
         }
-        self.diagnoses.insert(ticket, to);
+        self.queries.diagnoses.insert(ticket, to);
         Pending
     }
 
@@ -84,7 +104,13 @@ impl Shard {
 
     fn end_diagnosis(&mut self, ticket: Ticket, outcome: Outcome) {
         self.peers.close_idle(&mut self.context, RpcChannel::Diagnostics);
-        self.context.done.extend(self.diagnoses.remove(&ticket).map(|to| (to, outcome)));
+        self.context.done.extend(self.queries.diagnoses.remove(&ticket).map(|to| (to, outcome)));
+    }
+
+    pub(super) fn mirror_reported(&mut self, ticket: Ticket, report: Result<Bytes, String>) {
+        let outcome =
+            report.map_or_else(|why| Outcome::refused(ErrorCode::INVALID_REQUEST, why), Outcome::MirrorReport);
+        self.context.done.extend(self.queries.mirror.remove(&ticket).map(|to| (to, outcome)));
     }
 }
 
