@@ -14,7 +14,7 @@
 use crate::holdings::{Growth, Holdings};
 use bytes::Bytes;
 use std::fmt;
-use types::codec::DecodeError;
+use types::codec::{DecodeError, Reader};
 use types::{ErrorCode, Instant, LeaderEpoch, Now, Offset, ProducerEpoch, ProducerId, Text};
 
 /// Identifies a request that awaits its reply. Chosen by the broker.
@@ -193,3 +193,13 @@ macro_rules! encode {
     }};
 }
 pub(crate) use encode;
+
+/// The `decode` function of a generated message, which takes the version.
+pub(crate) type Decoder<T> = fn(&mut Reader, i16) -> Result<T, DecodeError>;
+
+/// Decodes a value that starts with its version.
+pub(crate) fn decode<T>(value: &Bytes, decoder: Decoder<T>) -> Result<T, DecodeError> {
+    let mut reader = Reader::new(value.clone());
+    let version = reader.i16()?;
+    decoder(&mut reader, version)
+}

@@ -11,10 +11,10 @@ use crate::generated::group_metadata_value::MemberMetadata;
 use crate::generated::{
     GroupMetadataKey, GroupMetadataValue, LegacyOffsetCommitKey, OffsetCommitKey, OffsetCommitValue,
 };
-use crate::machine::{Corrupt, Record, encode};
+use crate::machine::{Corrupt, Decoder, Record, decode, encode};
 use bytes::Bytes;
-use types::codec::Reader;
-use types::{LeaderEpoch, Offset, PartitionIndex, Text, Timestamp, TopicId};
+use types::codec::{DecodeError, Reader, Writer};
+use types::{LeaderEpoch, Offset, PartitionIndex, Text, Timestamp, TopicId, TopicPartition};
 
 /// The version of the group metadata value. Later versions add nothing that is needed.
 const GROUP_VERSION: i16 = 3;
@@ -133,6 +133,25 @@ pub(super) fn new_group(group: &Text, now: Timestamp) -> Record {
     Record { key: group_key(group), value: Some(encode!(GROUP_VERSION, value, GROUP_VERSION)) }
 }
 
+/// A record of a modern group, or without a value its tombstone. Every key is the record type, the group id, and for some
+/// types a member id or pattern.
+pub(super) fn modern(record_type: i16, group: &Text, name: Option<&Text>, value: Option<Bytes>) -> Record {
+    let mut key = Writer::with_capacity(6 + group.len() + name.map_or(0, |name| name.len()));
+    key.i16(record_type);
+    std::iter::once(group).chain(name).for_each(|text| key.text(false, text));
+    Record { key: key.buffer.freeze(), value }
+}
+
+/// Decodes a copy, so that the strings in the result do not keep a whole batch alive. `None` is a tombstone.
+pub(super) fn decode_copy<T>(value: Option<&Bytes>, decoder: Decoder<T>) -> Result<Option<T>, DecodeError> {
+    value.map(|value| decode(&Bytes::copy_from_slice(value), decoder)).transpose()
+}
+
+/// The partitions in one topic's entry of a record or request.
+pub(super) fn partitions(topic: TopicId, indexes: &[i32]) -> impl Iterator<Item = TopicPartition> {
+    indexes.iter().map(move |index| TopicPartition { topic, partition: PartitionIndex(*index) })
+}
+
 pub(super) fn read_key(key: &Bytes) -> Result<Key, Corrupt> {
     let mut reader = Reader::new(key.clone());
     let key = match reader.i16()? {
@@ -168,9 +187,7 @@ pub(super) fn read_offset(value: &Bytes) -> Result<Committed, Corrupt> {
 }
 
 pub(super) fn read_group(id: &Text, value: &Bytes) -> Result<Group, Corrupt> {
-    let mut reader = Reader::new(value.clone());
-    let version = reader.i16()?;
-    let value = GroupMetadataValue::decode(&mut reader, version)?;
+    let value = decode(value, GroupMetadataValue::decode)?;
     let protocol = value.protocol.as_ref().map(Text::detached);
     let mut group = Group::new(id);
     for member in value.members {

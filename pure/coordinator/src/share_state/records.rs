@@ -4,7 +4,7 @@ use super::{Key, State, StateBatch};
 use crate::generated::{
     ShareSnapshotKey, ShareSnapshotValue, ShareUpdateKey, ShareUpdateValue, share_snapshot_value, share_update_value,
 };
-use crate::machine::{Corrupt, Record, encode};
+use crate::machine::{self, Corrupt, Record, encode};
 use bytes::Bytes;
 use types::codec::Reader;
 use types::{LeaderEpoch, Offset, PartitionIndex, Timestamp, TopicPartition};
@@ -118,10 +118,8 @@ pub(super) fn decode(key: &Bytes, value: Option<&Bytes>) -> Result<Option<(Key, 
     let Some(value) = value else {
         return Ok((record_type == ShareSnapshotKey::KEY).then_some((key, Change::Tombstone)));
     };
-    let mut reader = Reader::new(value.clone());
-    let version = reader.i16()?;
     let change = if record_type == ShareSnapshotKey::KEY {
-        let value = ShareSnapshotValue::decode(&mut reader, version)?;
+        let value = machine::decode(value, ShareSnapshotValue::decode)?;
         Change::Snapshot(Snapshot {
             epoch: value.snapshot_epoch,
             created_at: Timestamp(value.create_timestamp),
@@ -129,7 +127,7 @@ pub(super) fn decode(key: &Bytes, value: Option<&Bytes>) -> Result<Option<(Key, 
             state: decode_state!(value, value.state_epoch),
         })
     } else {
-        let value = ShareUpdateValue::decode(&mut reader, version)?;
+        let value = machine::decode(value, ShareUpdateValue::decode)?;
         Change::Update { snapshot_epoch: value.snapshot_epoch, delta: decode_state!(value, 0) }
     };
     Ok(Some((key, change)))

@@ -4,7 +4,7 @@ use super::command::NamedPartition;
 use super::state::{Metadata, State};
 use crate::generated::transaction_log_value::PartitionsSchema;
 use crate::generated::{TransactionLogKey, TransactionLogValue};
-use crate::machine::{Corrupt, Producer, Record, encode};
+use crate::machine::{Corrupt, Producer, Record, decode, encode};
 use bytes::Bytes;
 use std::collections::BTreeMap;
 use types::codec::Reader;
@@ -62,9 +62,7 @@ pub(super) fn read_key(key: &Bytes) -> Result<Option<Text>, Corrupt> {
 }
 
 pub(super) fn read_value(id: &Text, value: &Bytes) -> Result<Metadata, Corrupt> {
-    let mut reader = Reader::new(value.clone());
-    let version = reader.i16()?;
-    let value = TransactionLogValue::decode(&mut reader, version)?;
+    let value = decode(value, TransactionLogValue::decode)?;
     let number = value.transaction_status;
     let state =
         State::of(number).ok_or_else(|| Corrupt(format!("transactional id {id} has the unknown state {number}")))?;

@@ -1,10 +1,11 @@
 //! A member of a consumer group: its metadata and its current assignment, each of which is one record.
 
 use super::TopicPartitions;
+use crate::group::records;
 use bytes::Bytes;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use types::{PartitionIndex, Text, TopicPartition};
+use types::{Text, TopicPartition};
 
 /// Cheap to clone, so that a heartbeat can work on a copy.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -98,7 +99,5 @@ pub(super) fn by_topic<'a>(partitions: impl IntoIterator<Item = &'a TopicPartiti
 }
 
 pub(super) fn flatten(topics: &[TopicPartitions]) -> impl Iterator<Item = TopicPartition> {
-    topics.iter().flat_map(|TopicPartitions { topic, partitions }| {
-        partitions.iter().map(|index| TopicPartition { topic: *topic, partition: PartitionIndex(*index) })
-    })
+    topics.iter().flat_map(|it| records::partitions(it.topic, &it.partitions))
 }

@@ -19,28 +19,17 @@ use crate::generated::{
     ConsumerGroupTargetAssignmentMetadataValue as TargetEpochValue,
 };
 use crate::group::join::keep;
-use crate::machine::{Corrupt, Record, encode};
+use crate::group::records::{modern, partitions};
+use crate::machine::{Corrupt, Record, decode, encode};
 use bytes::Bytes;
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use types::codec::{Reader, Writer};
-use types::{PartitionIndex, Text, Timestamp, TopicPartition, Uuid};
-
-/// Every key is its type, the group id, and for some types a member id or pattern.
-fn key(record_type: i16, group: &Text, name: Option<&Text>) -> Bytes {
-    let mut writer = Writer::with_capacity(6 + group.len() + name.map_or(0, |name| name.len()));
-    writer.i16(record_type);
-    std::iter::once(group).chain(name).for_each(|text| writer.text(false, text));
-    writer.buffer.freeze()
-}
-
-fn tombstone(record_type: i16, group: &Text, name: Option<&Text>) -> Record {
-    Record { key: key(record_type, group, name), value: None }
-}
+use types::codec::Reader;
+use types::{Text, Timestamp, TopicPartition};
 
 pub(super) fn epoch(group: &Text, epoch: i32, metadata_hash: i64) -> Record {
     let value = EpochValue { epoch, metadata_hash, ..EpochValue::default() };
-    Record { key: key(EpochKey::KEY, group, None), value: Some(encode!(0, value, 0)) }
+    modern(EpochKey::KEY, group, None, Some(encode!(0, value, 0)))
 }
 
 pub(super) fn member(group: &Text, id: &Text, metadata: &Metadata) -> Record {
@@ -65,19 +54,19 @@ pub(super) fn member(group: &Text, id: &Text, metadata: &Metadata) -> Record {
         }),
         ..MemberValue::default()
     };
-    Record { key: key(MemberKey::KEY, group, Some(id)), value: Some(encode!(0, value, 0)) }
+    modern(MemberKey::KEY, group, Some(id), Some(encode!(0, value, 0)))
 }
 
 pub(super) fn target(group: &Text, id: &Text, partitions: &[TopicPartition]) -> Record {
     let topics = by_topic(partitions).into_iter();
     let topics = topics.map(|it| TargetTopic { topic_id: it.topic, partitions: it.partitions, ..Default::default() });
     let value = TargetValue { topic_partitions: topics.collect(), ..TargetValue::default() };
-    Record { key: key(TargetKey::KEY, group, Some(id)), value: Some(encode!(0, value, 0)) }
+    modern(TargetKey::KEY, group, Some(id), Some(encode!(0, value, 0)))
 }
 
 pub(super) fn target_epoch(group: &Text, assignment_epoch: i32, at: Timestamp) -> Record {
     let value = TargetEpochValue { assignment_epoch, assignment_timestamp: at.0, ..TargetEpochValue::default() };
-    Record { key: key(TargetEpochKey::KEY, group, None), value: Some(encode!(0, value, 0)) }
+    modern(TargetEpochKey::KEY, group, None, Some(encode!(0, value, 0)))
 }
 
 pub(super) fn current(group: &Text, id: &Text, current: &Current) -> Record {
@@ -94,7 +83,7 @@ pub(super) fn current(group: &Text, id: &Text, current: &Current) -> Record {
         partitions_pending_revocation: write_assigned(&current.revoking),
         ..CurrentValue::default()
     };
-    Record { key: key(CurrentKey::KEY, group, Some(id)), value: Some(encode!(0, value, 0)) }
+    modern(CurrentKey::KEY, group, Some(id), Some(encode!(0, value, 0)))
 }
 
 fn write_assigned(assigned: &Assigned) -> Vec<CurrentTopic> {
@@ -112,37 +101,29 @@ fn write_assigned(assigned: &Assigned) -> Vec<CurrentTopic> {
 pub(super) fn pattern(group: &Text, pattern: &Text, resolved: &Resolved) -> Record {
     let topics = resolved.topics.iter().cloned().collect();
     let value = PatternValue { topics, timestamp: resolved.at.0, ..PatternValue::default() };
-    Record { key: key(PatternKey::KEY, group, Some(pattern)), value: Some(encode!(0, value, 0)) }
+    modern(PatternKey::KEY, group, Some(pattern), Some(encode!(0, value, 0)))
 }
 
 pub(super) fn pattern_tombstone(group: &Text, pattern: &Text) -> Record {
-    tombstone(PatternKey::KEY, group, Some(pattern))
+    modern(PatternKey::KEY, group, Some(pattern), None)
 }
 
 pub(super) fn partition_metadata_tombstone(group: &Text) -> Record {
-    tombstone(PartitionMetadataKey::KEY, group, None)
+    modern(PartitionMetadataKey::KEY, group, None, None)
 }
 
 pub(super) fn member_tombstones(group: &Text, id: &Text) -> [Record; 3] {
-    [CurrentKey::KEY, TargetKey::KEY, MemberKey::KEY].map(|record_type| tombstone(record_type, group, Some(id)))
+    [CurrentKey::KEY, TargetKey::KEY, MemberKey::KEY].map(|record_type| modern(record_type, group, Some(id), None))
 }
 
 pub(super) fn group_tombstones(group: &Group, into: &mut Vec<Record>) {
     let ids: BTreeSet<&Text> = group.members.keys().chain(group.target.keys()).collect();
-    let of_members = |record_type| ids.iter().map(move |id| tombstone(record_type, &group.id, Some(id)));
+    let of_members = |record_type| ids.iter().map(move |id| modern(record_type, &group.id, Some(id), None));
     into.extend(of_members(CurrentKey::KEY).chain(of_members(TargetKey::KEY)));
-    into.push(tombstone(TargetEpochKey::KEY, &group.id, None));
+    into.push(modern(TargetEpochKey::KEY, &group.id, None, None));
     into.extend(of_members(MemberKey::KEY));
     into.extend(group.resolved.keys().map(|pattern| pattern_tombstone(&group.id, pattern)));
-    into.extend([partition_metadata_tombstone(&group.id), tombstone(EpochKey::KEY, &group.id, None)]);
-}
-
-macro_rules! decode {
-    ($message:ty, $value:expr) => {{
-        let mut reader = Reader::new($value.clone());
-        let version = reader.i16()?;
-        <$message>::decode(&mut reader, version)?
-    }};
+    into.extend([partition_metadata_tombstone(&group.id), modern(EpochKey::KEY, &group.id, None, None)]);
 }
 
 pub(super) fn replay(group: &mut Group, kind: i16, key: &mut Reader, value: Option<&Bytes>) -> Result<(), Corrupt> {
@@ -155,25 +136,25 @@ pub(super) fn replay(group: &mut Group, kind: i16, key: &mut Reader, value: Opti
     };
     match kind {
         EpochKey::KEY => {
-            let value = decode!(EpochValue, value);
+            let value = decode(value, EpochValue::decode)?;
             (group.epoch, group.metadata_hash) = (value.epoch, value.metadata_hash);
         }
         TargetEpochKey::KEY => {
-            let value = decode!(TargetEpochValue, value);
+            let value = decode(value, TargetEpochValue::decode)?;
             group.assignment_epoch = value.assignment_epoch;
             group.assigned_at = Timestamp(value.assignment_timestamp);
         }
-        MemberKey::KEY => group.set_metadata(name, read_metadata(&decode!(MemberValue, value))),
-        CurrentKey::KEY => group.set_current(&name, read_current(&decode!(CurrentValue, value))),
+        MemberKey::KEY => group.set_metadata(name, read_metadata(&decode(value, MemberValue::decode)?)),
+        CurrentKey::KEY => group.set_current(&name, read_current(&decode(value, CurrentValue::decode)?)),
         TargetKey::KEY => {
-            let topics = decode!(TargetValue, value).topic_partitions;
+            let topics = decode(value, TargetValue::decode)?.topic_partitions;
             let mut target: Vec<_> = topics.iter().flat_map(|it| partitions(it.topic_id, &it.partitions)).collect();
             target.sort_unstable();
             target.dedup();
             group.target.insert(name, target);
         }
         PatternKey::KEY => {
-            let value = decode!(PatternValue, value);
+            let value = decode(value, PatternValue::decode)?;
             let topics = value.topics.iter().map(Text::detached).collect();
             group.resolved.insert(name, Resolved { topics, at: Timestamp(value.timestamp) });
         }
@@ -194,10 +175,6 @@ fn replay_tombstone(group: &mut Group, kind: i16, name: &Text) {
         PartitionMetadataKey::KEY => group.has_partition_metadata = false,
         _ => {}
     }
-}
-
-fn partitions(topic: Uuid, indexes: &[i32]) -> impl Iterator<Item = TopicPartition> {
-    indexes.iter().map(move |index| TopicPartition { topic, partition: PartitionIndex(*index) })
 }
 
 fn read_metadata(value: &MemberValue) -> Metadata {

@@ -14,10 +14,11 @@ use crate::generated::{
     share_group_current_member_assignment_value as current, share_group_target_assignment_member_value as target,
 };
 use crate::group::cluster::Cluster;
+use crate::group::records::{self, decode_copy, modern};
 use crate::machine::{Corrupt, Record, encode};
 use bytes::Bytes;
-use types::codec::{DecodeError, Reader};
-use types::{PartitionIndex, Text, Timestamp, TopicId, TopicPartition};
+use types::codec::Reader;
+use types::{Text, Timestamp, TopicId};
 
 const VERSION: i16 = 0;
 /// The only state that a member of a share group has.
@@ -26,21 +27,9 @@ const STABLE: i8 = 0;
 const DELETED_EPOCH: i32 = -1;
 
 impl Group {
-    /// The keys of all records about the whole group have the same fields.
-    fn record(&self, record_type: i16, value: Option<Bytes>) -> Record {
-        let key = EpochKey { group_id: self.id.clone() };
-        Record { key: encode!(record_type, key, VERSION), value }
-    }
-
-    /// So do those of all records about a member.
-    fn member_record(&self, record_type: i16, member: &Text, value: Option<Bytes>) -> Record {
-        let key = MemberKey { group_id: self.id.clone(), member_id: member.clone() };
-        Record { key: encode!(record_type, key, VERSION), value }
-    }
-
     pub(super) fn epoch_record(&self, epoch: i32, metadata_hash: i64) -> Record {
         let value = EpochValue { epoch, metadata_hash, ..Default::default() };
-        self.record(EpochKey::KEY, Some(encode!(VERSION, value, VERSION)))
+        modern(EpochKey::KEY, &self.id, None, Some(encode!(VERSION, value, VERSION)))
     }
 
     pub(super) fn subscription_record(&self, member: &Text, subscription: &Subscription) -> Record {
@@ -51,19 +40,19 @@ impl Group {
             subscribed_topic_names: subscription.topics.iter().cloned().collect(),
             ..Default::default()
         };
-        self.member_record(MemberKey::KEY, member, Some(encode!(VERSION, value, VERSION)))
+        modern(MemberKey::KEY, &self.id, Some(member), Some(encode!(VERSION, value, VERSION)))
     }
 
     pub(super) fn target_record(&self, member: &Text, partitions: &Partitions) -> Record {
         let topic = |(topic_id, partitions)| target::TopicPartition { topic_id, partitions, ..Default::default() };
         let topic_partitions = by_topic(partitions).into_iter().map(topic).collect();
         let value = TargetValue { topic_partitions, ..Default::default() };
-        self.member_record(TargetKey::KEY, member, Some(encode!(VERSION, value, VERSION)))
+        modern(TargetKey::KEY, &self.id, Some(member), Some(encode!(VERSION, value, VERSION)))
     }
 
     pub(super) fn assignment_epoch_record(&self, assignment_epoch: i32, at: Timestamp) -> Record {
         let value = TargetEpochValue { assignment_epoch, assignment_timestamp: at.0, ..Default::default() };
-        self.record(TargetEpochKey::KEY, Some(encode!(VERSION, value, VERSION)))
+        modern(TargetEpochKey::KEY, &self.id, None, Some(encode!(VERSION, value, VERSION)))
     }
 
     pub(super) fn current_record(
@@ -80,7 +69,7 @@ impl Group {
             assigned_partitions: by_topic(partitions).into_iter().map(topic).collect(),
             ..Default::default()
         };
-        self.member_record(CurrentKey::KEY, member, Some(encode!(VERSION, value, VERSION)))
+        modern(CurrentKey::KEY, &self.id, Some(member), Some(encode!(VERSION, value, VERSION)))
     }
 
     /// Leaves out deleted topics, whose state the share coordinator deletes by itself.
@@ -96,20 +85,21 @@ impl Group {
             deleting_topics: ledger.deleting.iter().filter_map(deleting).collect(),
             ..Default::default()
         };
-        self.record(LedgerKey::KEY, Some(encode!(VERSION, value, VERSION)))
+        modern(LedgerKey::KEY, &self.id, None, Some(encode!(VERSION, value, VERSION)))
     }
 
     /// Kafka cannot load tombstones in another order.
     pub(super) fn member_tombstones(&self, member: &Text) -> [Record; 3] {
         [CurrentKey::KEY, TargetKey::KEY, MemberKey::KEY]
-            .map(|record_type| self.member_record(record_type, member, None))
+            .map(|record_type| modern(record_type, &self.id, Some(member), None))
     }
 
     pub(super) fn group_tombstones(&self, into: &mut Vec<Record>) {
         let former = self.target.keys().filter(|member| !self.members.contains_key(*member));
         into.extend(self.members.keys().chain(former).flat_map(|member| self.member_tombstones(member)));
         into.extend(
-            [TargetEpochKey::KEY, LedgerKey::KEY, EpochKey::KEY].map(|record_type| self.record(record_type, None)),
+            [TargetEpochKey::KEY, LedgerKey::KEY, EpochKey::KEY]
+                .map(|record_type| modern(record_type, &self.id, None, None)),
         );
     }
 
@@ -118,28 +108,31 @@ impl Group {
         let mut member = || MemberKey::decode(key, VERSION).map(|key| key.member_id.detached());
         match record_type {
             CurrentKey::KEY => {
-                self.apply_current(member()?, decode(value, CurrentValue::decode)?);
+                self.apply_current(member()?, decode_copy(value, CurrentValue::decode)?);
                 return Ok(());
             }
-            MemberKey::KEY => self.set_subscription(member()?, decode(value, MemberValue::decode)?.map(subscription)),
+            MemberKey::KEY => {
+                self.set_subscription(member()?, decode_copy(value, MemberValue::decode)?.map(subscription))
+            }
             EpochKey::KEY => {
-                if let Some(value) = decode(value, EpochValue::decode)? {
+                if let Some(value) = decode_copy(value, EpochValue::decode)? {
                     (self.epoch, self.metadata_hash) = (value.epoch, value.metadata_hash);
                 }
             }
-            TargetKey::KEY => match decode(value, TargetValue::decode)? {
+            TargetKey::KEY => match decode_copy(value, TargetValue::decode)? {
                 Some(value) => {
-                    let topics = value.topic_partitions.into_iter().map(|topic| (topic.topic_id, topic.partitions));
-                    self.target.insert(member()?, flatten(topics));
+                    let partitions =
+                        value.topic_partitions.iter().flat_map(|it| records::partitions(it.topic_id, &it.partitions));
+                    self.target.insert(member()?, partitions.collect());
                 }
                 None => drop(self.target.remove(&member()?)),
             },
             TargetEpochKey::KEY => {
-                let value = decode(value, TargetEpochValue::decode)?;
+                let value = decode_copy(value, TargetEpochValue::decode)?;
                 self.assignment_epoch = value.as_ref().map_or(DELETED_EPOCH, |value| value.assignment_epoch);
                 self.assigned_at = Timestamp(value.map_or(0, |value| value.assignment_timestamp));
             }
-            LedgerKey::KEY => self.ledger = decode(value, LedgerValue::decode)?.map(ledger).unwrap_or_default(),
+            LedgerKey::KEY => self.ledger = decode_copy(value, LedgerValue::decode)?.map(ledger).unwrap_or_default(),
             _ => unreachable!("record type {record_type} does not belong to share groups"),
         }
         self.volatile.settled_version = None;
@@ -150,22 +143,12 @@ impl Group {
         if let Some(value) = value {
             let member = self.members.entry(id).or_default();
             (member.epoch, member.previous_epoch) = (value.member_epoch, value.previous_member_epoch);
-            let topics = value.assigned_partitions.into_iter().map(|topic| (topic.topic_id, topic.partitions));
-            member.assignment = flatten(topics);
+            let topics = value.assigned_partitions.iter();
+            member.assignment = topics.flat_map(|it| records::partitions(it.topic_id, &it.partitions)).collect();
         } else if let Some(Member { epoch, previous_epoch, assignment, .. }) = self.members.get_mut(&id) {
             (*epoch, *previous_epoch, *assignment) = (DELETED_EPOCH, DELETED_EPOCH, Partitions::new());
         }
     }
-}
-
-fn decode<T>(
-    value: Option<&Bytes>,
-    decode: fn(&mut Reader, i16) -> Result<T, DecodeError>,
-) -> Result<Option<T>, Corrupt> {
-    let Some(value) = value else { return Ok(None) };
-    let mut reader = Reader::new(value.clone());
-    let version = reader.i16()?;
-    Ok(Some(decode(&mut reader, version)?))
 }
 
 fn subscription(value: MemberValue) -> Subscription {
@@ -178,18 +161,12 @@ fn subscription(value: MemberValue) -> Subscription {
 }
 
 fn ledger(value: LedgerValue) -> Ledger {
-    let partitions =
-        |topics: Vec<TopicPartitionsInfo>| flatten(topics.into_iter().map(|topic| (topic.topic_id, topic.partitions)));
+    let partitions = |topics: &[TopicPartitionsInfo]| -> Partitions {
+        topics.iter().flat_map(|it| records::partitions(it.topic_id, &it.partitions)).collect()
+    };
     Ledger {
-        initializing: partitions(value.initializing_topics),
-        initialized: partitions(value.initialized_topics),
+        initializing: partitions(&value.initializing_topics),
+        initialized: partitions(&value.initialized_topics),
         deleting: value.deleting_topics.iter().map(|topic| topic.topic_id).collect(),
     }
-}
-
-fn flatten(topics: impl Iterator<Item = (TopicId, Vec<i32>)>) -> Partitions {
-    let partitions = |(topic, indexes): (TopicId, Vec<i32>)| {
-        indexes.into_iter().map(move |index| TopicPartition { topic, partition: PartitionIndex(index) })
-    };
-    topics.flat_map(partitions).collect()
 }

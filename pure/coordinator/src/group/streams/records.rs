@@ -15,20 +15,14 @@ use crate::generated::{
     StreamsGroupTargetAssignmentMetadataValue as TargetMetadataValue, StreamsGroupTopologyKey as TopologyKey,
     StreamsGroupTopologyValue as TopologyValue,
 };
+use crate::group::records::{decode_copy, modern};
 use crate::machine::{Corrupt, Record, encode};
 use bytes::Bytes;
-use types::codec::{DecodeError, Reader};
+use types::codec::Reader;
 use types::{Text, Timestamp};
 
 /// The only version of all keys and values.
 const VERSION: i16 = 0;
-
-macro_rules! key {
-    ($kind:ident { $($field:ident: $value:expr),* }) => {{
-        let key = $kind { $($field: $value.clone()),* };
-        encode!($kind::KEY, key, VERSION)
-    }};
-}
 
 pub(super) fn metadata(group: &Text, metadata: &GroupMetadata) -> Record {
     let config = |(key, value): (&Text, &Text)| LastAssignmentConfig {
@@ -43,11 +37,11 @@ pub(super) fn metadata(group: &Text, metadata: &GroupMetadata) -> Record {
         last_assignment_configs: Some(metadata.assignment_configs.iter().map(config).collect()),
         ..MetadataValue::default()
     };
-    Record { key: key!(MetadataKey { group_id: group }), value: Some(encode!(VERSION, value, VERSION)) }
+    modern(MetadataKey::KEY, group, None, Some(encode!(VERSION, value, VERSION)))
 }
 
 pub(super) fn topology(group: &Text, value: &TopologyValue) -> Record {
-    Record { key: key!(TopologyKey { group_id: group }), value: Some(encode!(VERSION, value, VERSION)) }
+    modern(TopologyKey::KEY, group, None, Some(encode!(VERSION, value, VERSION)))
 }
 
 pub(super) fn target_metadata(group: &Text, metadata: TargetMetadata) -> Record {
@@ -56,20 +50,18 @@ pub(super) fn target_metadata(group: &Text, metadata: TargetMetadata) -> Record 
         assignment_timestamp: metadata.computed_at.0,
         ..TargetMetadataValue::default()
     };
-    Record { key: key!(TargetMetadataKey { group_id: group }), value: Some(encode!(VERSION, value, VERSION)) }
+    modern(TargetMetadataKey::KEY, group, None, Some(encode!(VERSION, value, VERSION)))
 }
 
 pub(super) fn member(group: &Text, member: &Text, value: &MemberValue) -> Record {
-    let key = key!(MemberKey { group_id: group, member_id: member });
-    Record { key, value: Some(encode!(VERSION, value, VERSION)) }
+    modern(MemberKey::KEY, group, Some(member), Some(encode!(VERSION, value, VERSION)))
 }
 
 pub(super) fn target(group: &Text, member: &Text, tasks: &Tasks) -> Record {
     let Assignment { active, standby, warmup } = Assignment::of(tasks);
     let value =
         TargetValue { active_tasks: active, standby_tasks: standby, warmup_tasks: warmup, ..TargetValue::default() };
-    let key = key!(TargetKey { group_id: group, member_id: member });
-    Record { key, value: Some(encode!(VERSION, value, VERSION)) }
+    modern(TargetKey::KEY, group, Some(member), Some(encode!(VERSION, value, VERSION)))
 }
 
 pub(super) fn current(group: &Text, member: &Text, current: &CurrentAssignment) -> Record {
@@ -90,8 +82,7 @@ pub(super) fn current(group: &Text, member: &Text, current: &CurrentAssignment) 
         warmup_tasks_pending_revocation: task_ids(&current.pending_revocation, Role::Warmup),
         ..CurrentValue::default()
     };
-    let key = key!(CurrentKey { group_id: group, member_id: member });
-    Record { key, value: Some(encode!(VERSION, value, VERSION)) }
+    modern(CurrentKey::KEY, group, Some(member), Some(encode!(VERSION, value, VERSION)))
 }
 
 fn task_ids(tasks: &TaskEpochs, role: Role) -> Vec<TaskIds> {
@@ -107,58 +98,41 @@ fn task_ids(tasks: &TaskEpochs, role: Role) -> Vec<TaskIds> {
 
 /// Kafka's replay requires this order.
 pub(super) fn member_tombstones(group: &Text, member: &Text) -> [Record; 3] {
-    let keys = [
-        key!(CurrentKey { group_id: group, member_id: member }),
-        key!(TargetKey { group_id: group, member_id: member }),
-        key!(MemberKey { group_id: group, member_id: member }),
-    ];
-    keys.map(|key| Record { key, value: None })
+    [CurrentKey::KEY, TargetKey::KEY, MemberKey::KEY].map(|record_type| modern(record_type, group, Some(member), None))
 }
 
 /// Kafka's replay requires this order.
 pub(super) fn group_tombstones(group: &Text, stored: &Stored, into: &mut Vec<Record>) {
     into.extend(stored.member_ids().into_iter().flat_map(|member| member_tombstones(group, member)));
-    let keys = [
-        key!(TargetMetadataKey { group_id: group }),
-        key!(TopologyKey { group_id: group }),
-        key!(MetadataKey { group_id: group }),
-    ];
-    into.extend(keys.map(|key| Record { key, value: None }));
+    let record_types = [TargetMetadataKey::KEY, TopologyKey::KEY, MetadataKey::KEY];
+    into.extend(record_types.map(|record_type| modern(record_type, group, None, None)));
 }
 
 /// `key` is positioned after the record type.
 pub(super) fn read(record_type: i16, key: &mut Reader, value: Option<&Bytes>) -> Result<Change, Corrupt> {
     Ok(match record_type {
-        MetadataKey::KEY => Change::Metadata(decode(value, MetadataValue::decode)?.map(read_metadata)),
-        TopologyKey::KEY => Change::Topology(decode(value, TopologyValue::decode)?.map(Topology::new)),
-        TargetMetadataKey::KEY => Change::TargetMetadata(decode(value, TargetMetadataValue::decode)?.map(|value| {
-            TargetMetadata { epoch: value.assignment_epoch, computed_at: Timestamp(value.assignment_timestamp) }
-        })),
+        MetadataKey::KEY => Change::Metadata(decode_copy(value, MetadataValue::decode)?.map(read_metadata)),
+        TopologyKey::KEY => Change::Topology(decode_copy(value, TopologyValue::decode)?.map(Topology::new)),
+        TargetMetadataKey::KEY => {
+            Change::TargetMetadata(decode_copy(value, TargetMetadataValue::decode)?.map(|value| TargetMetadata {
+                epoch: value.assignment_epoch,
+                computed_at: Timestamp(value.assignment_timestamp),
+            }))
+        }
         MemberKey::KEY => {
             let member = MemberKey::decode(key, VERSION)?.member_id.detached();
-            Change::Member(member, decode(value, MemberValue::decode)?)
+            Change::Member(member, decode_copy(value, MemberValue::decode)?)
         }
         TargetKey::KEY => {
             let member = TargetKey::decode(key, VERSION)?.member_id.detached();
-            Change::Target(member, decode(value, TargetValue::decode)?.map(read_target))
+            Change::Target(member, decode_copy(value, TargetValue::decode)?.map(read_target))
         }
         CurrentKey::KEY => {
             let member = CurrentKey::decode(key, VERSION)?.member_id.detached();
-            Change::Current(member, decode(value, CurrentValue::decode)?.as_ref().map(read_current))
+            Change::Current(member, decode_copy(value, CurrentValue::decode)?.as_ref().map(read_current))
         }
         other => return Err(Corrupt(format!("record type {other} does not belong to a streams group"))),
     })
-}
-
-/// Decodes a copy, so that the strings in the result do not keep a whole batch alive.
-fn decode<T>(
-    value: Option<&Bytes>,
-    decode: fn(&mut Reader, i16) -> Result<T, DecodeError>,
-) -> Result<Option<T>, DecodeError> {
-    let Some(value) = value else { return Ok(None) };
-    let mut reader = Reader::new(Bytes::copy_from_slice(value));
-    let version = reader.i16()?;
-    decode(&mut reader, version).map(Some)
 }
 
 fn read_metadata(value: MetadataValue) -> GroupMetadata {
