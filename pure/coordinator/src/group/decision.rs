@@ -50,6 +50,12 @@ impl Step<'_> {
         self.timers.set(timer, self.now.at.plus_ms(milliseconds(timeout_ms)));
     }
 
+    pub fn start_timer_if_absent(&mut self, timer: Timer, timeout_ms: i32) {
+        if !self.timers.is_set(&timer) {
+            self.start_timer(timer, timeout_ms);
+        }
+    }
+
     pub fn note(&mut self, group: &Text, what: String) {
         self.out.notes.push(Note { of: group.clone(), what, is_news: false });
     }

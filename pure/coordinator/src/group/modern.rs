@@ -3,7 +3,7 @@
 //! Their durable state changes only in `Protocol::replay`: a command reads the group and produces records. A failed
 //! append therefore needs no undo, apart from restarting timers.
 
-use super::command::{Failure, OffsetCommit, OffsetFetch};
+use super::command::{CommitTopic, Failure};
 use super::state::{Group, State};
 use super::{Corrupt, Groups, Record, Step, Undo, consumer, records, share, streams};
 use bytes::Bytes;
@@ -11,7 +11,15 @@ use std::any::Any;
 use std::fmt::Debug;
 use types::codec::Reader;
 use types::limits::{GROUP_TEXT_BYTES_MAX, GROUPS_PER_PARTITION_MAX};
-use types::{ErrorCode, Text};
+use types::{ErrorCode, PartitionIndex, Text};
+
+/// The member epoch of a heartbeat that joins the group.
+pub const JOIN_EPOCH: i32 = 0;
+pub const LEAVE_EPOCH: i32 = -1;
+/// A static member leaves, but keeps its assignment for a successor until its session ends.
+pub const STATIC_LEAVE_EPOCH: i32 = -2;
+/// The group epoch and assignment epoch of a group without records. It is above `JOIN_EPOCH`.
+pub(super) const INITIAL_EPOCH: i32 = 1;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum GroupType {
@@ -62,11 +70,21 @@ pub(super) trait Protocol: Any + Debug + Send {
     /// Starts the timers of all members, after loading and after a failed append. Produces no records.
     fn start_timers(&self, step: &mut Step);
 
-    /// An error applies to all partitions. Before TxnOffsetCommit 6, the caller turns STALE_MEMBER_EPOCH into
-    /// ILLEGAL_GENERATION.
-    fn validate_commit(&self, commit: &OffsetCommit) -> Result<(), ErrorCode>;
+    /// `None` for an unknown member, and in a share group, which has no offsets.
+    fn committer(&self, _member: &Text) -> Option<Committer> {
+        None
+    }
 
-    fn validate_fetch(&self, fetch: &OffsetFetch) -> Result<(), ErrorCode>;
+    /// The epoch in which the member received the partition, if it has not revoked it since.
+    fn assigned_in(&self, _member: &Text, _topic: &CommitTopic, _partition: PartitionIndex) -> Option<i32> {
+        None
+    }
+}
+
+/// A member that may commit and fetch offsets.
+pub(super) struct Committer {
+    pub epoch: i32,
+    pub is_classic: bool,
 }
 
 /// A record type of a modern group.
@@ -179,6 +197,10 @@ fn prepare_creation(
         }
         Some(_) => not_found(format!("Group {id} is not a {name} group.")),
     }
+}
+
+pub(super) fn unknown_member(group: &Text, member: &Text) -> Failure {
+    Failure::new(ErrorCode::UNKNOWN_MEMBER_ID, format!("Member {member} is not a member of group {group}."))
 }
 
 /// The group of type `T`, or the error that the describe APIs return.

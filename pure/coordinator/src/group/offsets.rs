@@ -5,6 +5,7 @@ use super::command::{
     CommitTopic, FetchTopic, FetchedPartition, FetchedTopic, Generation, OffsetCommit, OffsetCommitReply, OffsetDelete,
     OffsetDeleteReply, OffsetFetch, OffsetFetchReply, TopicErrors,
 };
+use super::modern::Protocol;
 use super::records::OffsetVersion;
 use super::state::{Committed, Group, State};
 use super::{GroupType, Record, Step, records};
@@ -37,17 +38,51 @@ pub(super) fn commit(step: &mut Step, group: Option<&mut Group>, commit: OffsetC
 
 pub(super) fn validate_commit(group: Option<&Group>, commit: &OffsetCommit) -> Result<(), ErrorCode> {
     match group {
-        Some(Group { modern: Some(modern), .. }) => match modern.validate_commit(commit) {
-            Err(ErrorCode::STALE_MEMBER_EPOCH) if commit.transaction.is_some() && !commit.knows_group_id_not_found => {
-                Err(ErrorCode::ILLEGAL_GENERATION)
-            }
-            result => result,
-        },
+        Some(Group { modern: Some(modern), .. }) => validate_modern_commit(&**modern, commit),
         Some(group) => group.validate_commit(commit),
         None if commit.generation < Generation(0) => Ok(()),
         None if commit.knows_group_id_not_found => Err(ErrorCode::GROUP_ID_NOT_FOUND),
         None => Err(ErrorCode::ILLEGAL_GENERATION),
     }
+}
+
+/// A commit can cross the heartbeat that raises the member's epoch. An older epoch is therefore accepted for the
+/// partitions that the member has owned ever since (KIP-1251), so a rebalance does not fail commits for those that stay.
+fn validate_modern_commit(group: &dyn Protocol, commit: &OffsetCommit) -> Result<(), ErrorCode> {
+    if group.group_type() == GroupType::Share {
+        return Err(ErrorCode::GROUP_ID_NOT_FOUND);
+    }
+    let (epoch, in_transaction) = (commit.generation.0, commit.transaction.is_some());
+    let is_anonymous = commit.generation == Generation::NONE && commit.member.is_empty() && commit.instance.is_none();
+    if epoch < 0 && group.member_count() == 0 || in_transaction && is_anonymous {
+        return Ok(());
+    }
+    let member = group.committer(&commit.member).ok_or(ErrorCode::UNKNOWN_MEMBER_ID)?;
+    let knows_member_epochs = !member.is_classic && commit.knows_group_id_not_found;
+    if !in_transaction && !member.is_classic && !knows_member_epochs {
+        return Err(ErrorCode::UNSUPPORTED_VERSION);
+    }
+    let has_owned = |topic: &CommitTopic| {
+        let mut assigned = topic.partitions.iter().map(|it| group.assigned_in(&commit.member, topic, it.partition));
+        assigned.all(|since| since.is_some_and(|since| since <= epoch))
+    };
+    if epoch == member.epoch || epoch < member.epoch && commit.topics.iter().all(has_owned) {
+        return Ok(());
+    }
+    Err(stale_epoch(knows_member_epochs))
+}
+
+fn validate_modern_fetch(group: &dyn Protocol, fetch: &OffsetFetch) -> Result<(), ErrorCode> {
+    // Kafka treats a group that cannot have offsets like an unknown one.
+    let Some((id, epoch)) = fetch.member.as_ref().filter(|_| group.group_type() != GroupType::Share) else {
+        return Ok(());
+    };
+    let member = group.committer(id).ok_or(ErrorCode::UNKNOWN_MEMBER_ID)?;
+    if *epoch == member.epoch { Ok(()) } else { Err(stale_epoch(!member.is_classic)) }
+}
+
+fn stale_epoch(knows_member_epochs: bool) -> ErrorCode {
+    if knows_member_epochs { ErrorCode::STALE_MEMBER_EPOCH } else { ErrorCode::ILLEGAL_GENERATION }
 }
 
 fn commit_topic(
@@ -92,10 +127,10 @@ pub(super) fn fail_all(topics: &[CommitTopic], error: ErrorCode) -> OffsetCommit
 
 /// Returns the committed offsets, or -1 for a partition without one, even if the group is unknown.
 pub(super) fn fetch(group: Option<&Group>, fetch: OffsetFetch) -> OffsetFetchReply {
-    match group.and_then(|group| group.modern.as_ref()).map(|modern| modern.validate_fetch(&fetch)) {
-        // Kafka treats a group that cannot have offsets like an unknown one.
-        None | Some(Ok(()) | Err(ErrorCode::GROUP_ID_NOT_FOUND)) => {}
-        Some(Err(error)) => return OffsetFetchReply { error, topics: Vec::new() },
+    if let Some(Group { modern: Some(modern), .. }) = group
+        && let Err(error) = validate_modern_fetch(&**modern, &fetch)
+    {
+        return OffsetFetchReply { error, topics: Vec::new() };
     }
     let mut topics = match fetch.topics {
         Some(topics) => topics.into_iter().map(|topic| fetch_topic(group, topic)).collect(),

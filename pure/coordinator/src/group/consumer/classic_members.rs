@@ -3,7 +3,6 @@
 //! The member epoch serves as the generation, and a JoinGroup as the heartbeat that reports the owned partitions. No
 //! member is the leader, because the coordinator assigns.
 
-use super::command::STATIC_LEAVE_EPOCH;
 use super::member::{Classic, Member, MemberState, Metadata};
 use super::update::{Identity, Update};
 use super::{Config, Group, Timeout, conversion, removal};
@@ -11,6 +10,7 @@ use crate::group::command::{
     Failure, Generation, Heartbeat, Join, JoinReply, Leave, LeaveReply, LeavingMember, LeftMember, Sync, SyncReply,
 };
 use crate::group::join::keep;
+use crate::group::modern::STATIC_LEAVE_EPOCH;
 use crate::group::subscription::{self, PROTOCOL_TYPE};
 use crate::group::{Groups, Step, modern};
 use std::collections::BTreeSet;

@@ -1,15 +1,10 @@
 //! The commands and replies of ConsumerGroupHeartbeat and ConsumerGroupDescribe.
 
 use crate::group::command::Failure;
+use crate::group::modern::{JOIN_EPOCH, LEAVE_EPOCH, STATIC_LEAVE_EPOCH};
 use std::fmt;
 use std::sync::Arc;
 use types::{ErrorCode, Text, Uuid};
-
-/// The member epoch of a heartbeat that joins the group.
-pub(super) const JOIN_EPOCH: i32 = 0;
-pub(super) const LEAVE_EPOCH: i32 = -1;
-/// A static member leaves but keeps its assignment until its session ends.
-pub(super) const STATIC_LEAVE_EPOCH: i32 = -2;
 
 #[derive(Clone, Debug)]
 pub enum Command {

@@ -1,10 +1,10 @@
 //! ConsumerGroupHeartbeat: joins, updates or removes a member.
 
-use super::command::{JOIN_EPOCH, STATIC_LEAVE_EPOCH};
 use super::member::{Assigned, Current, MemberState, Metadata, by_topic, flatten};
 use super::update::{Identity, Update};
 use super::{Config, Group, Heartbeat, HeartbeatReply, Timeout, conversion, patterns, records, removal};
 use crate::group::command::Failure;
+use crate::group::modern::{JOIN_EPOCH, STATIC_LEAVE_EPOCH};
 use crate::group::timing::Progress;
 use crate::group::{Groups, Step, Undo, modern};
 use std::collections::BTreeSet;

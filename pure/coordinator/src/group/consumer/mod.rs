@@ -18,7 +18,6 @@ mod conversion;
 mod describe;
 mod heartbeat;
 mod member;
-mod offsets;
 mod patterns;
 mod reconciliation;
 mod records;

@@ -2,7 +2,6 @@
 //!
 //! Kafka refuses to load some orders of tombstones, so they are written in its order.
 
-use super::command::LEAVE_EPOCH;
 use super::member::{Assigned, Classic, Current, MemberState, Metadata, by_topic};
 use super::state::{Group, Resolved};
 use crate::generated::consumer_group_current_member_assignment_value::TopicPartitions as CurrentTopic;
@@ -19,6 +18,7 @@ use crate::generated::{
     ConsumerGroupTargetAssignmentMetadataValue as TargetEpochValue,
 };
 use crate::group::join::keep;
+use crate::group::modern::LEAVE_EPOCH;
 use crate::group::records::{modern, partitions};
 use crate::machine::{Corrupt, Record, decode, encode};
 use bytes::Bytes;

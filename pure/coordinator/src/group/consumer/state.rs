@@ -1,20 +1,16 @@
 //! The state of one consumer group, and the indexes that keep heartbeats independent of the group's size.
 
-use super::command::STATIC_LEAVE_EPOCH;
 use super::member::{Current, Member, MemberState, Metadata};
 use super::{Timeout, Timer, records};
-use crate::group::command::{Failure, OffsetCommit, OffsetFetch};
-use crate::group::modern::{GroupType, Protocol};
+use crate::group::command::{CommitTopic, Failure};
+use crate::group::modern::{Committer, GroupType, INITIAL_EPOCH, Protocol, STATIC_LEAVE_EPOCH, unknown_member};
 use crate::group::{self, Corrupt, Record, Step};
 use bytes::Bytes;
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use types::codec::Reader;
-use types::{ErrorCode, Text, Timestamp, TopicPartition};
-
-/// The group epoch and assignment epoch of a new group. Member epoch 0 means that a member is joining.
-const INITIAL_EPOCH: i32 = 1;
+use types::{ErrorCode, PartitionIndex, Text, Timestamp, TopicPartition};
 
 #[derive(Debug, Default)]
 pub(in crate::group) struct Group {
@@ -64,8 +60,7 @@ pub(in crate::group) type Counts<K> = BTreeMap<K, usize>;
 
 impl Group {
     pub fn member(&self, id: &Text) -> Result<&Member, Failure> {
-        let message = || format!("Member {id} is not a member of group {}.", self.id);
-        self.members.get(id).ok_or_else(|| Failure::new(ErrorCode::UNKNOWN_MEMBER_ID, message()))
+        self.members.get(id).ok_or_else(|| unknown_member(&self.id, id))
     }
 
     /// The member with this instance id, provided that its member id is `id`.
@@ -104,10 +99,7 @@ impl Group {
     }
 
     pub fn start_timer_if_absent(&self, step: &mut Step, member: &Text, timeout: Timeout, timeout_ms: i32) {
-        let timer = self.timer(member, timeout);
-        if !step.timers.is_set(&timer) {
-            step.start_timer(timer, timeout_ms);
-        }
+        step.start_timer_if_absent(self.timer(member, timeout), timeout_ms);
     }
 
     pub fn set_metadata(&mut self, id: Text, mut metadata: Metadata) {
@@ -209,12 +201,14 @@ impl Protocol for Group {
         }
     }
 
-    fn validate_commit(&self, commit: &OffsetCommit) -> Result<(), ErrorCode> {
-        super::offsets::validate_commit(self, commit)
+    fn committer(&self, member: &Text) -> Option<Committer> {
+        let Member { metadata, current } = self.members.get(member)?;
+        Some(Committer { epoch: current.epoch, is_classic: metadata.classic.is_some() })
     }
 
-    fn validate_fetch(&self, fetch: &OffsetFetch) -> Result<(), ErrorCode> {
-        super::offsets::validate_fetch(self, fetch)
+    fn assigned_in(&self, member: &Text, topic: &CommitTopic, partition: PartitionIndex) -> Option<i32> {
+        let (current, partition) = (&self.members.get(member)?.current, TopicPartition { topic: topic.id, partition });
+        current.assigned.get(&partition).or(current.revoking.get(&partition)).copied()
     }
 }
 

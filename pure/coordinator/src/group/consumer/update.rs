@@ -3,7 +3,6 @@
 //!
 //! The group changes only on replay, so an `Update` holds what its records have changed so far.
 
-use super::command::{JOIN_EPOCH, STATIC_LEAVE_EPOCH};
 use super::config::{GROUP_METADATA_BYTES_MAX, PATTERNS_MAX};
 use super::member::{Current, Member, MemberState, Metadata};
 use super::reconciliation::Reconciliation;
@@ -11,6 +10,7 @@ use super::state::{Counts, increment};
 use super::{Config, Group, Timeout, TopicPartitions, patterns, records, target};
 use crate::group::Step;
 use crate::group::command::Failure;
+use crate::group::modern::{JOIN_EPOCH, STATIC_LEAVE_EPOCH};
 use crate::group::records::fit_one_batch;
 use std::sync::Arc;
 use types::limits::GROUP_MEMBERS_MAX;

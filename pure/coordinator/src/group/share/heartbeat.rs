@@ -8,15 +8,14 @@ use super::command::{Heartbeat, HeartbeatReply, Member, Partitions, Subscription
 use super::state::Group;
 use super::{Config, Timer, initialization, start_session, timer};
 use crate::group::command::Failure;
+use crate::group::modern::{self, JOIN_EPOCH, LEAVE_EPOCH};
 use crate::group::timing::Progress;
-use crate::group::{Groups, Step, modern};
+use crate::group::{Groups, Step};
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 use types::limits::GROUP_TEXT_BYTES_MAX;
 use types::{ErrorCode, Text, Timestamp, TopicPartition};
 
-const JOIN_EPOCH: i32 = 0;
-const LEAVE_EPOCH: i32 = -1;
 /// Longest member id, in characters: that of a UUID.
 const MEMBER_ID_MAX: usize = 36;
 /// Most bytes of topic names in one member's subscription.
@@ -72,9 +71,7 @@ struct Target<'a> {
 
 impl Group {
     fn member(&self, id: &Text) -> Result<&Member, Failure> {
-        self.members.get(id).ok_or_else(|| {
-            Failure::new(ErrorCode::UNKNOWN_MEMBER_ID, format!("Member {id} is not a member of group {}.", self.id))
-        })
+        self.members.get(id).ok_or_else(|| modern::unknown_member(&self.id, id))
     }
 
     fn heartbeat(&mut self, step: &mut Step, request: &Heartbeat) -> Result<HeartbeatReply, Failure> {

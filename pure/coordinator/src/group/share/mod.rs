@@ -18,8 +18,8 @@ pub use operations::{Next, StateRequest, Ticket};
 pub(super) use operations::{Pending, go_on};
 pub(super) use state::Group;
 
-use super::command::{DeleteGroups, Failure, OffsetCommit, OffsetFetch};
-use super::modern::{self, GroupType, Protocol};
+use super::command::{DeleteGroups, Failure};
+use super::modern::{self, GroupType, INITIAL_EPOCH, Protocol};
 use super::{Corrupt, DeletedTopic, Groups, Record, Step, Token};
 use bytes::Bytes;
 use std::collections::BTreeSet;
@@ -164,7 +164,7 @@ pub(super) fn topics_deleted(groups: &mut Groups, step: &mut Step, topics: &[Del
 
 impl Protocol for Group {
     fn new(id: &Text) -> Group {
-        Group::empty(id)
+        Group { id: id.clone(), epoch: INITIAL_EPOCH, assignment_epoch: INITIAL_EPOCH, ..Group::default() }
     }
 
     fn group_type(&self) -> GroupType {
@@ -194,14 +194,6 @@ impl Protocol for Group {
     fn start_timers(&self, step: &mut Step) {
         let config = step.metadata.cluster.share_config(&self.id);
         self.members.keys().for_each(|member| start_session(step, &config, &self.id, member));
-    }
-
-    fn validate_commit(&self, _commit: &OffsetCommit) -> Result<(), ErrorCode> {
-        Err(ErrorCode::GROUP_ID_NOT_FOUND)
-    }
-
-    fn validate_fetch(&self, _fetch: &OffsetFetch) -> Result<(), ErrorCode> {
-        Err(ErrorCode::GROUP_ID_NOT_FOUND)
     }
 }
 

@@ -6,10 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 use types::{Instant, PartitionIndex, Text, Timestamp, TopicId, TopicPartition};
 
-/// The group epoch and the assignment epoch of a group without records.
-const INITIAL_EPOCH: i32 = 1;
-
-#[derive(Debug, PartialEq)]
+#[derive(Debug, Default, PartialEq)]
 pub(in crate::group) struct Group {
     pub(super) id: Text,
     pub(super) epoch: i32,
@@ -50,21 +47,6 @@ pub(super) struct Volatile {
 }
 
 impl Group {
-    pub(super) fn empty(id: &Text) -> Group {
-        Group {
-            id: id.clone(),
-            epoch: INITIAL_EPOCH,
-            metadata_hash: 0,
-            members: BTreeMap::new(),
-            subscribers: BTreeMap::new(),
-            target: BTreeMap::new(),
-            assignment_epoch: INITIAL_EPOCH,
-            assigned_at: Timestamp(0),
-            ledger: Ledger::default(),
-            volatile: Volatile::default(),
-        }
-    }
-
     pub(super) fn next_epoch(&self) -> i32 {
         self.epoch.saturating_add(1)
     }

@@ -2,7 +2,7 @@
 //! assignment if one is due, and reconciles the member.
 
 use super::limits::MEMBERS_MAX;
-use super::membership::{Timer, unknown_member};
+use super::membership::Timer;
 use super::messages::{Config, Heartbeat, HeartbeatReply, JOIN_EPOCH, Status, StatusCode};
 use super::reconciliation::{CurrentAssignment, MemberState, Target};
 use super::state::{Group, GroupMetadata, NOT_VALIDATED, Resolved};
@@ -14,6 +14,7 @@ use super::{Step, endpoints, records, static_members};
 use crate::generated::StreamsGroupMemberMetadataValue as MemberMetadata;
 use crate::generated::streams_group_member_metadata_value::KeyValue;
 use crate::group::command::Failure;
+use crate::group::modern::unknown_member;
 use crate::group::timing::Progress;
 use std::borrow::Cow;
 use std::sync::Arc;

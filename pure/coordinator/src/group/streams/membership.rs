@@ -5,8 +5,9 @@ use super::reconciliation::MemberState;
 use super::state::{Group, GroupMetadata};
 use super::{Step, records};
 use crate::group::command::Failure;
+use crate::group::modern::unknown_member;
 use crate::group::timers;
-use types::{ErrorCode, Text};
+use types::Text;
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(in crate::group) enum Timer {
@@ -14,10 +15,6 @@ pub(in crate::group) enum Timer {
     Session(Text),
     /// The member has not revoked its tasks.
     Rebalance(Text),
-}
-
-pub(super) fn unknown_member(group: &Text, member: &Text) -> Failure {
-    Failure::new(ErrorCode::UNKNOWN_MEMBER_ID, format!("Member {member} is not a member of group {group}."))
 }
 
 impl Group {
@@ -70,10 +67,7 @@ impl Group {
         let revoking = self.stored.members.iter().filter(|(id, _)| self.is_revoking(id));
         let rebalances = revoking.map(|(id, member)| (Timer::Rebalance(id.clone()), member.rebalance_timeout_ms));
         for (timer, timeout_ms) in sessions.chain(rebalances) {
-            let timer = self.timer(timer);
-            if !step.timers.is_set(&timer) {
-                step.start_timer(timer, timeout_ms);
-            }
+            step.start_timer_if_absent(self.timer(timer), timeout_ms);
         }
     }
 

@@ -8,11 +8,7 @@ use crate::group::command::Failure;
 use std::collections::{BTreeMap, BTreeSet};
 use types::{ErrorCode, Text, with_defaults};
 
-/// The member epoch of a heartbeat that joins the group.
-pub const JOIN_EPOCH: i32 = 0;
-pub const LEAVE_EPOCH: i32 = -1;
-/// A static member leaves, and keeps its tasks for its successor.
-pub const STATIC_LEAVE_EPOCH: i32 = -2;
+pub use crate::group::modern::{JOIN_EPOCH, LEAVE_EPOCH, STATIC_LEAVE_EPOCH};
 
 with_defaults! {
     /// The effective settings of one group.

@@ -33,7 +33,6 @@ pub mod limits;
 mod locations;
 mod membership;
 mod messages;
-mod offsets;
 mod reconciliation;
 mod records;
 mod state;
@@ -53,12 +52,13 @@ pub use task_offsets::{ReportedOffsets, TaskOffsets};
 pub use tasks::Assignment;
 pub use topology::topics_of;
 
-use super::command::{self, Failure, OffsetCommit, OffsetFetch};
-use super::modern::{self, GroupType, Protocol};
+use super::command::{self, CommitTopic, Failure};
+use super::modern::{self, Committer, GroupType, Protocol};
 use super::{Corrupt, Groups, Record, Step, Token};
 use bytes::Bytes;
+use tasks::{Role, Task};
 use types::codec::Reader;
-use types::{ErrorCode, Text};
+use types::{PartitionIndex, Text};
 
 pub(super) fn decide(groups: &mut Groups, step: &mut Step, token: Token, command: Command) {
     let reply = match command {
@@ -90,7 +90,7 @@ pub(super) fn timer_expired(groups: &mut Groups, step: &mut Step, group: &Text, 
 
 impl Protocol for Group {
     fn new(id: &Text) -> Group {
-        Group::empty(id)
+        Group { id: id.clone(), ..Group::default() }
     }
 
     fn group_type(&self) -> GroupType {
@@ -122,11 +122,13 @@ impl Protocol for Group {
         self.start_member_timers(step);
     }
 
-    fn validate_commit(&self, commit: &OffsetCommit) -> Result<(), ErrorCode> {
-        self.stored.validate_commit(commit)
+    fn committer(&self, member: &Text) -> Option<Committer> {
+        Some(Committer { epoch: self.stored.current.get(member)?.epoch, is_classic: false })
     }
 
-    fn validate_fetch(&self, fetch: &OffsetFetch) -> Result<(), ErrorCode> {
-        self.stored.validate_fetch(fetch)
+    fn assigned_in(&self, member: &Text, topic: &CommitTopic, partition: PartitionIndex) -> Option<i32> {
+        let current = self.stored.current.get(member)?;
+        let task = Task::new(Role::Active, self.stored.topology.as_ref()?.reader_of(&topic.name)?, partition.0);
+        current.assigned.get(&task).or(current.pending_revocation.get(&task)).copied()
     }
 }

@@ -8,12 +8,11 @@ use super::task_offsets::ReportedOffsets;
 use super::tasks::{Role, Task, TaskId, Tasks};
 use super::topology::{Configured, Topology};
 use crate::generated::StreamsGroupMemberMetadataValue as MemberMetadata;
+use crate::group::modern::INITIAL_EPOCH;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use types::{Text, Timestamp};
 
-/// The group epoch and assignment epoch of a group without records. Member epoch 0 is reserved for joining.
-const INITIAL_EPOCH: i32 = 1;
 /// The validated topology epoch of a group whose topics are not ready.
 pub(super) const NOT_VALIDATED: i32 = -1;
 
@@ -94,7 +93,7 @@ pub(super) struct Resolved {
     pub configured: Arc<Configured>,
 }
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(in crate::group) struct Group {
     pub(super) id: Text,
     pub(super) stored: Stored,
@@ -109,18 +108,6 @@ pub(in crate::group) struct Group {
 }
 
 impl Group {
-    pub(super) fn empty(id: &Text) -> Group {
-        Group {
-            id: id.clone(),
-            stored: Stored::default(),
-            resolved: None,
-            shutdown_requester: None,
-            endpoints_epoch: 0,
-            knowing_endpoints: BTreeSet::new(),
-            task_offsets: BTreeMap::new(),
-        }
-    }
-
     pub(super) fn apply(&mut self, change: Change) {
         if self.stored.affects_endpoints(&change) {
             self.bump_endpoints_epoch();

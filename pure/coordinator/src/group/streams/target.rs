@@ -43,8 +43,8 @@ impl Group {
         if self.stored.topology.is_none() {
             step.timers.cancel(&timer);
         }
-        if self.stored.members.is_empty() && config.initial_rebalance_delay_ms > 0 && !step.timers.is_set(&timer) {
-            step.start_timer(timer, config.initial_rebalance_delay_ms);
+        if self.stored.members.is_empty() && config.initial_rebalance_delay_ms > 0 {
+            step.start_timer_if_absent(timer, config.initial_rebalance_delay_ms);
         }
     }
 

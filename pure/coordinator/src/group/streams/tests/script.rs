@@ -1,7 +1,9 @@
 //! Runs scripts against the group `g`, whose members behave like Kafka Streams' threads.
 
 use crate::generated::streams_group_member_metadata_value::Endpoint;
-use crate::group::command::{self, CommitPartition, CommitTopic, DeleteGroups, Failure, Generation, OffsetCommit};
+use crate::group::command::{
+    self, CommitPartition, CommitTopic, DeleteGroups, Failure, Generation, OffsetCommit, OffsetFetch,
+};
 use crate::group::streams::state::{Group, Stored};
 use crate::group::streams::tasks::{Role, Tasks};
 use crate::group::streams::topology::tests::parse;
@@ -11,7 +13,7 @@ use crate::group::{Coordinator, modern};
 use crate::machine::Producer;
 use expect_test::Expect;
 use std::collections::BTreeMap;
-use types::{PartitionIndex, ProducerEpoch, ProducerId};
+use types::{ErrorCode, PartitionIndex, ProducerEpoch, ProducerId};
 
 #[derive(Clone, Default)]
 pub struct Client {
