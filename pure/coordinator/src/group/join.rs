@@ -4,7 +4,7 @@
 //! (KIP-134).
 
 use super::command::{Generation, Join, JoinReply, Reply, SyncReply};
-use super::state::{Group, InitialDelay, Member, State, Timeouts, milliseconds};
+use super::state::{Group, InitialDelay, Member, State, milliseconds};
 use super::{Config, Step, Timer, Token, Undo, records};
 use bytes::Bytes;
 use types::limits::{GROUP_MEMBERS_MAX, GROUP_PENDING_MEMBERS_MAX};
@@ -81,7 +81,7 @@ impl Group {
                 // leader polls.
                 self.leader_misses |= self.state() == State::Stable && is_same && !member.knows_generation;
                 let reason = format!("member {} rejoined{}", join.member, because(join.reason.as_ref()));
-                self.wait_for_join(step, token, &join.member.clone(), join);
+                self.wait_for_join(step, token, &join.member, &join);
                 self.rebalance_or_complete(step, &reason);
             }
             State::Empty | State::Dead => unreachable!("a group with a member is neither empty nor dead"),
@@ -133,9 +133,8 @@ impl Group {
     }
 
     /// Parks the JoinGroup request. An earlier one gets a response, since its connection may still be open.
-    fn wait_for_join(&mut self, step: &mut Step, token: Token, id: &Text, join: Join) {
-        let timeouts = Timeouts { session_ms: join.session_timeout_ms, rebalance_ms: join.rebalance_timeout_ms };
-        if let Some(superseded) = self.update(id, keep(&join.protocols), timeouts, token) {
+    fn wait_for_join(&mut self, step: &mut Step, token: Token, id: &Text, join: &Join) {
+        if let Some(superseded) = self.update(id, join, token) {
             step.respond(superseded, refusal(id.clone(), ErrorCode::REBALANCE_IN_PROGRESS));
         }
     }
@@ -158,7 +157,7 @@ impl Group {
         self.rename(old, new);
         let can_skip = join.can_skip_assignment;
         let reason = format!("static member {new} replaced {old}{}", because(join.reason.as_ref()));
-        self.wait_for_join(step, token, new, join);
+        self.wait_for_join(step, token, new, &join);
         self.touch(step, new);
         match self.state() {
             State::Stable if self.protocol.as_ref() == Some(&self.select_protocol()) => {

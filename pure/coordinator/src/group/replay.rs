@@ -76,7 +76,7 @@ impl Coordinator {
                 }
                 let group = self.groups.entry(group).or_insert_with_key(Group::new);
                 match transaction {
-                    Some(producer) => group.hold_offset(producer, topic, partition, committed),
+                    Some(producer) => group.pending_offsets.hold(producer, (topic, partition), committed),
                     None => {
                         let before = group.offsets.get(&topic).and_then(|known| known.get(&partition));
                         let is_resized = before.is_none_or(|before| before.metadata.len() != committed.metadata.len());

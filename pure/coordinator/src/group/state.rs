@@ -2,7 +2,8 @@
 //!
 //! Timers, records and replies are handled in `join.rs`, `sync.rs` and `leave.rs`.
 
-use super::command::{Generation, JoinedMember};
+use super::command::{Generation, Join, JoinedMember};
+use super::join::keep;
 use super::memory::Footprint;
 use super::modern::Protocol;
 use super::pending_offsets::PendingOffsets;
@@ -12,9 +13,10 @@ use bytes::Bytes;
 use std::collections::{BTreeMap, BTreeSet};
 use types::{Instant, LeaderEpoch, Offset, PartitionIndex, ProducerId, Text, Timestamp, Uuid};
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub enum State {
     /// No members, but possibly offsets.
+    #[default]
     Empty,
     /// Waiting for all members to join, or for the rebalance timeout.
     PreparingRebalance,
@@ -101,7 +103,7 @@ pub(super) struct InitialDelay {
     pub extend: bool,
 }
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(super) struct Group {
     pub id: Text,
     /// Set for a consumer, share or streams group, whose classic state is that of an empty group.
@@ -137,28 +139,7 @@ pub(super) struct Group {
 
 impl Group {
     pub fn new(id: &Text) -> Group {
-        Group {
-            id: id.detached(),
-            modern: None,
-            state: State::Empty,
-            since: None,
-            generation: Generation(0),
-            protocol_type: None,
-            protocol: None,
-            leader: None,
-            leader_misses: false,
-            members: BTreeMap::new(),
-            instances: BTreeMap::new(),
-            support: BTreeMap::new(),
-            joining: 0,
-            pending: BTreeSet::new(),
-            unsynced: BTreeSet::new(),
-            initial: None,
-            subscribed: None,
-            offsets: BTreeMap::new(),
-            pending_offsets: PendingOffsets::default(),
-            footprint: Footprint::default(),
-        }
+        Group { id: id.detached(), ..Group::default() }
     }
 
     /// Adds a member from the group's record. Returns false if its member id or instance id is a duplicate.
@@ -246,18 +227,13 @@ impl Group {
     }
 
     /// Parks a JoinGroup request and applies its protocols and timeouts. Returns the previously parked one.
-    pub fn update(
-        &mut self,
-        id: &Text,
-        protocols: Vec<(Text, Bytes)>,
-        timeouts: Timeouts,
-        join: Token,
-    ) -> Option<Token> {
+    pub fn update(&mut self, id: &Text, join: &Join, token: Token) -> Option<Token> {
+        let protocols = keep(&join.protocols);
         let member = self.members.get_mut(id).expect("only a member is updated");
         let before = std::mem::replace(&mut member.protocols, protocols.clone());
-        member.session_timeout_ms = timeouts.session_ms;
-        member.rebalance_timeout_ms = timeouts.rebalance_ms;
-        let waited = member.joining.replace(join);
+        member.session_timeout_ms = join.session_timeout_ms;
+        member.rebalance_timeout_ms = join.rebalance_timeout_ms;
+        let waited = member.joining.replace(token);
         self.joining += usize::from(waited.is_none());
         self.count_protocols(&before, false);
         self.count_protocols(&protocols, true);
@@ -391,11 +367,6 @@ impl Group {
         self.footprint.replace_offset(before.as_ref(), None);
     }
 
-    /// Holds an offset until its producer's transaction commits.
-    pub fn hold_offset(&mut self, producer: ProducerId, topic: Text, partition: PartitionIndex, committed: Committed) {
-        self.pending_offsets.hold(producer, (topic, partition), committed);
-    }
-
     pub fn end_transaction(&mut self, producer: ProducerId, commit: bool) {
         for ((topic, partition), committed) in self.pending_offsets.end(producer, commit) {
             self.store_offset(topic, partition, committed);
@@ -449,12 +420,6 @@ impl Group {
         let syncing = self.members.values().any(|member| member.syncing.is_some());
         assert!(!syncing || self.state == State::CompletingRebalance, "syncs wait only for the leader");
     }
-}
-
-#[derive(Clone, Copy, Debug)]
-pub(super) struct Timeouts {
-    pub session_ms: i32,
-    pub rebalance_ms: i32,
 }
 
 /// Converts a timeout from a request. A negative one expires immediately.

@@ -102,6 +102,13 @@ struct Transaction {
     seen_open: Option<(Timestamp, Instant)>,
 }
 
+impl Transaction {
+    fn new(metadata: Metadata) -> Transaction {
+        let (waiting, client) = (VecDeque::new(), Text::default());
+        Transaction { metadata, next: None, uncommitted: 0, waiting, client, seen_open: None }
+    }
+}
+
 struct Waiting {
     token: Token,
     command: Command,
@@ -204,10 +211,7 @@ impl Machine for Coordinator {
             match self.transactions.get_mut(&id).and_then(|known| Some((known.next.take()?, known))) {
                 Some((next, known)) => known.metadata = next,
                 None => {
-                    let metadata = records::read_value(&id, value)?;
-                    let (waiting, client) = (VecDeque::new(), Text::default());
-                    let read = Transaction { metadata, next: None, uncommitted: 0, waiting, client, seen_open: None };
-                    self.transactions.insert(id.clone(), read);
+                    self.transactions.insert(id.clone(), Transaction::new(records::read_value(&id, value)?));
                 }
             }
         } else {

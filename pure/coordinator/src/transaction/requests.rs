@@ -4,7 +4,6 @@ use super::command::{AddPartitions, Command, EPOCH_MAX, End, Init, NamedPartitio
 use super::state::{InitError, Metadata, State};
 use super::{Coordinator, Decision, Timer, Transaction, Waiting, records};
 use crate::machine::{Producer, Token};
-use std::collections::VecDeque;
 use types::{ErrorCode, Now, ProducerId, Text};
 
 /// How long a request waits for the previous transaction to complete before it fails with CONCURRENT_TRANSACTIONS.
@@ -100,14 +99,7 @@ impl Coordinator {
         };
         match first.initialized(init.timeout_ms, init.expected, init.fresh, now.wall) {
             Ok(next) => {
-                let new = || Transaction {
-                    seen_open: None,
-                    metadata: first,
-                    next: None,
-                    uncommitted: 0,
-                    waiting: VecDeque::new(),
-                    client: Text::default(),
-                };
+                let new = || Transaction::new(first);
                 let id = init.id.detached();
                 self.transactions.entry(id.clone()).or_insert_with(new).client = init.client.detached();
                 out.replies.push((token, Reply::Init(Ok(next.producer))));
