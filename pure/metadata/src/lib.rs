@@ -29,7 +29,6 @@ pub mod mirror;
 mod mixed_cluster;
 pub mod names;
 mod placement;
-mod preserved;
 pub mod quotas;
 pub mod racks;
 mod record_version;

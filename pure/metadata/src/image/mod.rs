@@ -7,6 +7,8 @@ mod broker;
 mod broker_index;
 mod directories;
 mod replay;
+#[cfg(test)]
+mod tests;
 mod topic;
 
 pub use broker::{Broker, Endpoint};
@@ -17,10 +19,9 @@ pub use topic::{GIVEN_UP, LOST, MISSING, Partition, Topic};
 use crate::acl::AclIndex;
 use crate::condition::Conditions;
 use crate::config::{Overrides, Resource, ResourceKind};
-use crate::generated::{Record, RegisterControllerRecord};
+use crate::generated::{Record, RegisterControllerRecord, ZkMigrationStateRecord};
 use crate::mirror::Mirrors;
 use crate::names::collision_key;
-use crate::preserved::PreservedRecords;
 use crate::quotas::Quotas;
 use crate::users::Users;
 use broker_index::BrokerIndex;
@@ -57,7 +58,9 @@ pub struct Image {
     rules: AclIndex,
     users: Users,
     quotas: Quotas,
-    preserved: PreservedRecords,
+    controllers: OrdMap<NodeId, Arc<RegisterControllerRecord>>,
+    /// Kept only for Kafka.
+    zookeeper_migration: Option<ZkMigrationStateRecord>,
     /// The records of an open metadata transaction (KIP-868), which are invisible until it ends.
     open_transaction: Option<Arc<Vec<Record>>>,
     /// The number of partitions that each node leads, derived from the topics. Zero counts are omitted.
@@ -182,12 +185,12 @@ impl Image {
 
     /// Controller registrations by id, including those of nodes that have left the quorum.
     pub fn controllers(&self) -> impl Iterator<Item = &RegisterControllerRecord> {
-        self.preserved.controllers()
+        self.controllers.values().map(AsRef::as_ref)
     }
 
     #[must_use]
     pub fn controller(&self, id: NodeId) -> Option<&RegisterControllerRecord> {
-        self.controllers().find(|controller| controller.controller_id == id.0)
+        self.controllers.get(&id).map(AsRef::as_ref)
     }
 
     pub fn alive_brokers(&self) -> impl Iterator<Item = &Broker> {
@@ -260,8 +263,10 @@ impl Image {
         &self.mirrors
     }
 
-    /// The records that are preserved for Kafka.
+    /// The records that are copied verbatim into every snapshot, so that Kafka loses nothing. The removal of a controller is not
+    /// among them: Kafka fails on that of one which is not registered.
     pub(crate) fn preserved(&self) -> impl Iterator<Item = Record> {
-        self.preserved.records()
+        let controllers = self.controllers().cloned().map(Record::RegisterController);
+        controllers.chain(self.zookeeper_migration.clone().map(Record::ZkMigrationState))
     }
 }

@@ -45,56 +45,42 @@ impl Image {
     /// Applies a committed record, and notes in `delta` what it changed.
     pub fn apply(&mut self, record: &Record, delta: &mut Delta) -> Result<(), Inconsistent> {
         match (record, &mut self.open_transaction) {
-            (Record::BeginTransaction(_), None) => {
-                self.open_transaction = Some(Arc::default());
-                Ok(())
-            }
+            (Record::BeginTransaction(_), None) => self.open_transaction = Some(Arc::default()),
             (Record::EndTransaction(_), Some(records)) => {
                 let records = std::mem::take(records);
                 self.open_transaction = None;
-                records.iter().try_for_each(|record| self.apply(record, delta))
+                records.iter().try_for_each(|record| self.apply(record, delta))?;
             }
-            (Record::AbortTransaction(_), Some(_)) => {
-                self.open_transaction = None;
-                Ok(())
+            (Record::AbortTransaction(_), Some(_)) => self.open_transaction = None,
+            (Record::BeginTransaction(_), Some(_)) => {
+                return inconsistent("a metadata transaction begins inside another");
             }
-            (Record::BeginTransaction(_), Some(_)) => inconsistent("a metadata transaction begins inside another"),
             (Record::EndTransaction(_) | Record::AbortTransaction(_), None) => {
-                inconsistent("a metadata transaction ends, but none is open")
+                return inconsistent("a metadata transaction ends, but none is open");
             }
-            (record, Some(records)) => {
-                Arc::make_mut(records).push(record.clone());
-                Ok(())
-            }
-            (record, None) => self.apply_decided(record, delta),
+            (record, Some(records)) => Arc::make_mut(records).push(record.clone()),
+            (record, None) => self.apply_decided(record, delta)?,
         }
+        Ok(())
     }
 
     fn apply_decided(&mut self, record: &Record, delta: &mut Delta) -> Result<(), Inconsistent> {
-        if self.preserved.take(record) {
-            delta.controllers |= !matches!(record, Record::ZkMigrationState(_));
-            return Ok(());
-        }
         if self.users.take(record, delta) || self.quotas.take(record, delta) {
             return Ok(());
         }
         match record {
-            Record::Topic(record) => self.add_topic(record, delta),
-            Record::Partition(record) => self.set_partition(record, delta),
-            Record::PartitionChange(record) => self.change_partition(record, delta),
-            Record::RemoveTopic(record) => self.remove_topic(record.topic_id, delta),
-            Record::Config(record) => self.set_config(record, delta),
-            Record::RegisterBroker(record) => {
-                self.register(record, delta);
-                Ok(())
-            }
-            Record::BrokerRegistrationChange(record) => self.change_registration(record, delta),
-            Record::FenceBroker(record) => self.fence(record.id, true, delta),
-            Record::UnfenceBroker(record) => self.fence(record.id, false, delta),
+            Record::Topic(record) => self.add_topic(record, delta)?,
+            Record::Partition(record) => self.set_partition(record, delta)?,
+            Record::PartitionChange(record) => self.change_partition(record, delta)?,
+            Record::RemoveTopic(record) => self.remove_topic(record.topic_id, delta)?,
+            Record::Config(record) => self.set_config(record, delta)?,
+            Record::RegisterBroker(record) => self.register(record, delta),
+            Record::BrokerRegistrationChange(record) => self.change_registration(record, delta)?,
+            Record::FenceBroker(record) => self.broker_mut(record.id, delta)?.fenced = true,
+            Record::UnfenceBroker(record) => self.broker_mut(record.id, delta)?.fenced = false,
             Record::UnregisterBroker(record) => {
                 self.brokers.remove(&NodeId(record.broker_id));
                 delta.brokers.insert(NodeId(record.broker_id));
-                Ok(())
             }
             Record::FeatureLevel(record) => {
                 if record.feature_level == 0 {
@@ -103,38 +89,39 @@ impl Image {
                     self.features.insert(record.name.detached(), record.feature_level);
                 }
                 delta.features = true;
-                Ok(())
             }
-            Record::ProducerIds(record) => {
-                self.next_producer_id = ProducerId(record.next_producer_id);
-                Ok(())
-            }
-            Record::ClearElr(record) => self.forget_eligible(&record.topic_name, delta),
+            Record::ProducerIds(record) => self.next_producer_id = ProducerId(record.next_producer_id),
+            Record::ClearElr(record) => self.forget_eligible(&record.topic_name, delta)?,
             Record::AccessControlEntry(record) => {
                 self.rules.add(record);
                 delta.acls.insert((record.resource_type, record.pattern_type, record.resource_name.detached()));
-                Ok(())
             }
             Record::RemoveAccessControlEntry(record) => {
                 if let Some(removed) = self.rules.remove(record.id) {
                     delta.acls.insert((removed.resource_type, removed.pattern_type, removed.resource_name.clone()));
                 }
-                Ok(())
             }
-            Record::NoOp(_) => Ok(()),
+            Record::RegisterController(record) => {
+                self.controllers.insert(NodeId(record.controller_id), Arc::new(record.clone()));
+                delta.controllers = true;
+            }
+            Record::UnregisterController(record) => {
+                self.controllers.remove(&NodeId(record.controller_id));
+                delta.controllers = true;
+            }
+            Record::ZkMigrationState(record) => self.zookeeper_migration = Some(record.clone()),
+            Record::NoOp(_) => {}
             // Handled above, or by `apply` for transaction markers.
-            Record::ZkMigrationState(_)
-            | Record::RegisterController(_)
-            | Record::UnregisterController(_)
-            | Record::DelegationToken(_)
+            Record::DelegationToken(_)
             | Record::UserScramCredential(_)
             | Record::ClientQuota(_)
             | Record::RemoveUserScramCredential(_)
             | Record::RemoveDelegationToken(_)
             | Record::BeginTransaction(_)
             | Record::EndTransaction(_)
-            | Record::AbortTransaction(_) => Ok(()),
+            | Record::AbortTransaction(_) => {}
         }
+        Ok(())
     }
 
     /// Clears the ELRs of a topic, or of all topics if `name` is empty.
@@ -347,11 +334,6 @@ impl Image {
         if let Some(cordoned) = &record.cordoned_log_dirs {
             broker.cordoned_directories.clone_from(cordoned);
         }
-        Ok(())
-    }
-
-    fn fence(&mut self, id: i32, fenced: bool, delta: &mut Delta) -> Result<(), Inconsistent> {
-        self.broker_mut(id, delta)?.fenced = fenced;
         Ok(())
     }
 
