@@ -116,25 +116,11 @@ pub(crate) fn record(image: &Image, moves: &[Move]) -> Option<Record> {
     (cluster_state::get_text(image, KEY) != text.as_ref()).then(|| cluster_state::text_record(KEY, text))
 }
 
-/// The first release with moves drops one whose reason it does not know. A newer reason therefore has a field of its own.
 pub(super) fn encode(&Move { partition, from, to, reason, bytes, bytes_per_second }: &Move) -> String {
-    let known = match reason {
-        Reason::RackHealing => Reason::Racks,
-        Reason::ReplicaCount => Reason::Bytes,
-        Reason::Healing | Reason::Decommission | Reason::FullDisk | Reason::Racks | Reason::Bytes | Reason::Traffic => {
-            reason
-        }
-    };
-    let newer = if known == reason { String::new() } else { format!(":{}", reason.name()) };
-    format!(
-        "{}:{}:{from}:{to}:{}:{bytes}:{bytes_per_second}{newer}",
-        partition.topic,
-        partition.partition,
-        known.name()
-    )
+    format!("{}:{}:{from}:{to}:{}:{bytes}:{bytes_per_second}", partition.topic, partition.partition, reason.name())
 }
 
-/// Ignores further fields, which a later release may add.
+/// Releases up to 0.5 stored some reasons in an eighth field. Further ones, which a later release may add, are ignored.
 pub(super) fn decode(text: &str) -> Option<Move> {
     let mut fields = text.split(':');
     let topic = Uuid::parse(fields.next()?)?;

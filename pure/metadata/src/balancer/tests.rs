@@ -505,10 +505,11 @@ fn stored_moves_round_trip_and_other_text_is_ignored() {
         let text = started::encode(&step);
         assert_eq!(started::decode(&text), Some(step));
         assert_eq!(started::decode(&format!("{text}:later")), Some(step));
-        let first_fields = Vec::from_iter(text.split(':').take(7)).join(":");
-        let known = started::decode(&first_fields).expect("it has all fields of the first release").reason;
-        assert!(![Reason::RackHealing, Reason::ReplicaCount].contains(&known));
-        let cut = usize::try_from(rng.below(first_fields.rfind(':').expect("it has fields") as u64)).expect("short");
+        assert_eq!(
+            started::decode(&format!("{text}:rack-healing")),
+            Some(Move { reason: Reason::RackHealing, ..step })
+        );
+        let cut = usize::try_from(rng.below(text.rfind(':').expect("it has fields") as u64)).expect("short");
         assert_eq!(started::decode(&text[..cut]), None);
     }
 }
