@@ -37,11 +37,16 @@ pub(crate) fn record(key: &str, value: Option<i16>) -> Record {
 }
 
 pub(crate) fn long_record(key: &str, value: Option<i64>) -> Record {
-    text_record(key, value.map(|value| Text::from(value.to_string())))
+    broker_config_record(BROKER_ID, key, value.map(|value| value.to_string()))
 }
 
 pub(crate) fn text_record(key: &str, value: Option<Text>) -> Record {
-    config_record(ResourceKind::Broker, &Text::from_static(BROKER_ID), &Text::from(key), value.as_ref())
+    broker_config_record(BROKER_ID, key, value)
+}
+
+/// Sets a dynamic config of this broker id, or removes it. The empty id stands for all brokers.
+pub(crate) fn broker_config_record(broker: &str, name: &str, value: Option<impl Into<Text>>) -> Record {
+    config_record(ResourceKind::Broker, &broker.into(), &name.into(), value.map(Into::into).as_ref())
 }
 
 /// The value that a record gives to this key, if it does.

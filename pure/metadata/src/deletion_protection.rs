@@ -4,7 +4,7 @@
 //! controller may lack the broker's static settings, or run a release without them.
 
 use crate::api_error::refuse;
-use crate::config::{Overrides, Resource, Settings, Source};
+use crate::config::{Overrides, Settings, Source};
 use crate::remote_storage::is_true;
 use crate::{Image, Refused, names, registry_topic};
 use types::Text;
@@ -22,8 +22,7 @@ pub fn is_internal(settings: &Settings, topic: &str) -> bool {
 /// Fails if either setting protects the topic.
 pub fn check(image: &Image, settings: &Settings, topic: &Text) -> Result<(), Refused> {
     check_internal(settings, topic)?;
-    let own = image.overrides(&Resource::topic(topic.clone())).and_then(|configs| configs.get(TOPIC_SETTING));
-    if own.is_some_and(|value| is_true(value)) {
+    if image.topic_overrides(topic).get(TOPIC_SETTING).is_some_and(|value| is_true(value)) {
         return refuse!(
             TOPIC_DELETION_DISABLED,
             "Topic '{topic}' is protected by {TOPIC_SETTING}. To delete it, first run `vltava topic alter {topic} --config \

@@ -52,10 +52,8 @@ impl Room {
     /// A fenced broker counts, because it must be able to start again.
     pub fn of(image: &Image) -> Room {
         let brokers = image.brokers().filter_map(|broker| Some((broker.id, broker.feature_max(FEATURE)?)));
-        let controllers = image.controllers().filter_map(|controller| {
-            let feature = controller.features.iter().find(|feature| feature.name == FEATURE)?;
-            Some((NodeId(controller.controller_id), feature.max_supported_version))
-        });
+        let controllers =
+            image.controllers().filter_map(|it| Some((NodeId(it.controller_id), it.feature_range(FEATURE)?.1)));
         let left = |(node, units): (NodeId, i16)| {
             let budget = usize::try_from(units).ok().filter(|units| *units > 0)?.saturating_mul(UNIT_BYTES);
             Some((

@@ -13,7 +13,7 @@
 //! its record batches, without protocol overhead, the metadata log, repairs or the bucket.
 
 use crate::acl::Cidr;
-use crate::config::{Overrides, Resource, Settings};
+use crate::config::{Overrides, Settings};
 use crate::{Image, Partition, Record, Topic, cluster_state, upgrade};
 use types::{NodeId, Text};
 
@@ -38,7 +38,7 @@ impl Image {
 
     #[must_use]
     pub fn leader_rack(&self, topic: &Topic) -> Option<&str> {
-        leader_rack(self.overrides(&Resource::topic(topic.name.clone()))?)
+        leader_rack(self.topic_overrides(&topic.name))
     }
 
     /// The fittest replica in the topic's leader rack, or without any, the first replica.

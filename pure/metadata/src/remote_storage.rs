@@ -2,7 +2,6 @@
 
 use crate::api_error::refuse;
 use crate::config::{Overrides, Resource, ResourceKind, Settings, TopicConfig};
-use crate::snapshot::config_record;
 use crate::{Image, KafkaRelease, Record, Refused, cluster_state, upgrade};
 use bytes::Bytes;
 use types::Text;
@@ -103,8 +102,7 @@ pub(crate) fn protect(image: &Image, settings: &Settings) -> Option<Record> {
     // The URL may be added later.
     let has_bucket = is_configured(settings) || image.has_used_bucket();
     let is_needed = has_bucket && image.allows_remote_storage() && !settings.get(setting!(READ_ONLY));
-    let (name, value) = (Text::from_static(READ_ONLY), Text::from_static("true"));
-    is_needed.then(|| config_record(ResourceKind::Broker, &Text::default(), &name, Some(&value)))
+    is_needed.then(|| cluster_state::broker_config_record("", READ_ONLY, Some("true")))
 }
 
 /// Kafka's rules for the values of a tiered topic.

@@ -2,7 +2,7 @@
 //! the command line to what Kafka's APIs describe.
 
 use crate::Image;
-use crate::config::{Overrides, Resource, Settings, TopicConfig};
+use crate::config::{Settings, TopicConfig};
 use std::collections::BTreeMap;
 use types::{NodeId, PartitionIndex, TopicPartition};
 
@@ -123,13 +123,13 @@ pub fn risks(
     node: NodeId,
     is_running: &dyn Fn(NodeId) -> bool,
 ) -> BTreeMap<Risk, Vec<TopicPartition>> {
-    let (mut found, empty) = (BTreeMap::<Risk, Vec<TopicPartition>>::new(), Overrides::new());
+    let mut found = BTreeMap::<Risk, Vec<TopicPartition>>::new();
     if image.broker(node).is_none_or(|broker| broker.fenced) {
         return found;
     }
     let is_alive = |id| is_running(id) && !image.lags(id) && image.broker(id).is_some_and(|it| it.is_alive());
     for topic in image.topics_of(node) {
-        let set = image.overrides(&Resource::topic(topic.name.clone())).unwrap_or(&empty);
+        let set = image.topic_overrides(&topic.name);
         let min_isr = usize::try_from(TopicConfig::min_insync_replicas(settings, set)).unwrap_or(1);
         for (partition, state) in (0..).map(PartitionIndex).zip(&topic.partitions) {
             let (has_leader, is_reassigning) = (state.leader.is_some(), state.is_reassigning());

@@ -111,16 +111,14 @@ pub(crate) fn advise_record() -> Record {
     cluster_state::record(ADVISES, Some(1))
 }
 
-fn topic_setting<'a>(image: &'a Image, topic: &Text) -> Option<&'a Text> {
-    image.overrides(&Resource::topic(topic.clone()))?.get(TOPIC_SETTING)
-}
-
 pub(crate) fn is_pinned(image: &Image, topic: &Topic) -> bool {
-    topic_setting(image, &topic.name).is_some_and(|value| value.trim().eq_ignore_ascii_case("false"))
+    let setting = image.topic_overrides(&topic.name).get(TOPIC_SETTING);
+    setting.is_some_and(|value| value.trim().eq_ignore_ascii_case("false"))
 }
 
 /// Excludes a topic from balancing, unless the operator has decided that already.
 pub(crate) fn pin_record(image: &Image, topic: &Text) -> Option<Record> {
     let (name, value) = (Text::from_static(TOPIC_SETTING), Text::from_static("false"));
-    topic_setting(image, topic).is_none().then(|| config_record(ResourceKind::Topic, topic, &name, Some(&value)))
+    let is_unset = !image.topic_overrides(topic).contains_key(TOPIC_SETTING);
+    is_unset.then(|| config_record(ResourceKind::Topic, topic, &name, Some(&value)))
 }

@@ -9,10 +9,10 @@
 
 use super::{Cause, Demotion, Maintenance};
 use crate::Record;
+use crate::cluster_state::broker_config_record;
 use crate::config::ResourceKind;
-use crate::snapshot::config_record;
 use imbl::OrdMap;
-use types::{NodeId, Text, Timestamp, Uuid};
+use types::{NodeId, Timestamp, Uuid};
 
 const BROKER_ID: &str = "-2";
 const DEGRADED: &str = "vltava.degraded.";
@@ -45,15 +45,11 @@ pub(crate) fn is_stored_in(kind: ResourceKind, name: &str) -> bool {
 }
 
 pub(crate) fn demotion_record(node: NodeId, demotion: Option<&Demotion>) -> Record {
-    record(format!("{DEGRADED}{node}"), demotion.map(format_demotion))
+    broker_config_record(BROKER_ID, &format!("{DEGRADED}{node}"), demotion.map(format_demotion))
 }
 
 pub(crate) fn maintenance_record(node: NodeId, maintenance: Option<&Maintenance>) -> Record {
-    record(format!("{MAINTENANCE}{node}"), maintenance.map(format_maintenance))
-}
-
-fn record(name: String, value: Option<String>) -> Record {
-    config_record(ResourceKind::Broker, &Text::from_static(BROKER_ID), &name.into(), value.map(Text::from).as_ref())
+    broker_config_record(BROKER_ID, &format!("{MAINTENANCE}{node}"), maintenance.map(format_maintenance))
 }
 
 fn format_demotion(Demotion { epoch, cause, directories, quiet_ms }: &Demotion) -> String {

@@ -2,9 +2,9 @@
 
 use super::{Command, Reassignment, after, brokers, reassignments};
 use crate::balancer::{self, Mode, Orders, Planned, Reason, Reorder, lost_racks, started};
-use crate::config::{ResourceKind, Settings};
+use crate::cluster_state::broker_config_record;
+use crate::config::Settings;
 use crate::placement::{is_usable, takes_replicas};
-use crate::snapshot::config_record;
 use crate::{Broker, Image, Record};
 use std::collections::BTreeSet;
 use types::{NodeId, Text, TopicPartition};
@@ -77,10 +77,9 @@ fn finish_decommission(image: &Image, settings: &Settings, node: NodeId) -> Vec<
         return Vec::new();
     }
     let rest: Vec<String> = balancer::decommissioned(image).filter(|id| *id != node).map(|id| id.to_string()).collect();
-    let (name, rest) = (Text::from_static(balancer::DECOMMISSIONED), Text::from(rest.join(",")));
     let mut records = brokers::unregister(image, settings, node).unwrap_or_default();
-    let value = Some(&rest).filter(|rest| !rest.is_empty());
-    records.push(config_record(ResourceKind::Broker, &Text::from_static(""), &name, value));
+    let value = (!rest.is_empty()).then(|| rest.join(","));
+    records.push(broker_config_record("", balancer::DECOMMISSIONED, value));
     records
 }
 

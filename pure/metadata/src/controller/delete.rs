@@ -25,13 +25,12 @@ pub(super) fn delete(image: &Image, settings: &Settings, topics: &[TopicName]) -
         let result = decide(image, settings, &repeated, requested).map(|topic| {
             // Vltava removes the configs with the topic. Kafka may not, and would apply them to the next topic of this
             // name.
-            let resource = Resource::topic(topic.name.clone());
-            let set = image.overrides(&resource);
-            records.extend(set.into_iter().flat_map(|set| config_changes(&resource, set, &Overrides::new())));
+            let set = image.topic_overrides(&topic.name);
+            records.extend(config_changes(&Resource::topic(topic.name.clone()), set, &Overrides::new()));
             records.push(Record::RemoveTopic(RemoveTopicRecord { topic_id: topic.id, ..Default::default() }));
             // No registry writes to a topic that is not compacted, such as one that a client created by accident.
             if registry_topic::is_named(settings, &topic.name)
-                && TopicConfig::effective(settings, set.unwrap_or(&Overrides::new())).cleanup_policy.compact
+                && TopicConfig::effective(settings, set).cleanup_policy.compact
             {
                 records.push(registry_topic::replacement_record(image));
             }

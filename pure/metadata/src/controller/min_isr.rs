@@ -7,10 +7,10 @@
 use super::partition_change::keeps_eligible;
 use crate::Refused;
 use crate::api_error::refuse;
+use crate::cluster_state::broker_config_record;
 use crate::config::{Overrides, Resource, ResourceKind, Settings};
 use crate::generated::Record;
 use crate::image::Image;
-use crate::snapshot::config_record;
 use types::Text;
 
 pub(super) const MINIMUM: &str = "min.insync.replicas";
@@ -33,10 +33,8 @@ pub(super) fn unify(image: &Image, settings: &Settings) -> Vec<Record> {
     let number = |value: &Text| value.parse::<i64>().ok();
     let base = known.and_then(number).unwrap_or_else(|| settings.get(setting!(MINIMUM)));
     let strictest = own.iter().filter_map(|(_, set)| number(&set[MINIMUM])).fold(base, i64::max);
-    let name = Text::from_static(MINIMUM);
-    let value = Text::from(strictest.to_string());
-    let removed = own.iter().map(|(resource, _)| config_record(resource.kind, &resource.name, &name, None));
-    let common = config_record(cluster.kind, &cluster.name, &name, Some(&value));
+    let removed = own.iter().map(|(resource, _)| broker_config_record(&resource.name, MINIMUM, None::<Text>));
+    let common = broker_config_record("", MINIMUM, Some(strictest.to_string()));
     std::iter::once(common).chain(removed).collect()
 }
 

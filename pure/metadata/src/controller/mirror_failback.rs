@@ -3,7 +3,7 @@
 use super::partition_change::{Change, Election, Rules};
 use super::{NewTopic, TopicName, delete, topics};
 use crate::api_error::refuse;
-use crate::config::{Resource, Settings};
+use crate::config::Settings;
 use crate::mirror::{Cut, Link, MirroredTopic, cut_record, stop_record, topic_record};
 use crate::{Image, Record, Refused, Topic};
 use types::{LeaderEpoch, PartitionIndex, Rng, Timestamp, TopicId, TopicPartition};
@@ -44,7 +44,7 @@ pub(super) fn recreate(
     rng: &mut Rng,
 ) -> Result<Vec<Record>, Refused> {
     let (topic, entry) = find(image, link, id)?;
-    let configs = image.overrides(&Resource::topic(topic.name.clone())).cloned().unwrap_or_default();
+    let configs = image.topic_overrides(&topic.name).clone();
     let replicas = topic.partitions.iter().map(|partition| partition.target_replicas().collect());
     let new = NewTopic {
         name: topic.name.clone(),

@@ -40,7 +40,7 @@
 //! | Broker 2 registers again | None | | 3 | It may lack records, so it must not lead on its own. |
 //! | Broker 3 registers again | None | | 3 | Both report their logs, and the best one leads. |
 
-use crate::config::{Overrides, Resource, Settings, TopicConfig};
+use crate::config::{Settings, TopicConfig};
 use crate::generated::{PartitionChangeRecord, Record};
 use crate::image::{Broker, Image, LEADER_STAYS, Partition, Topic};
 use crate::{GIVEN_UP, MISSING, MetadataVersion, racks, upgrade};
@@ -102,8 +102,7 @@ impl<'a> Rules<'a> {
     }
 
     pub fn topic(&self, topic: &Topic) -> TopicRules {
-        let empty = Overrides::new();
-        let set = self.image.overrides(&Resource::topic(topic.name.clone())).unwrap_or(&empty);
+        let set = self.image.topic_overrides(&topic.name);
         TopicRules {
             id: topic.id,
             min_isr: usize::try_from(TopicConfig::min_insync_replicas(self.settings, set)).unwrap_or(1),

@@ -10,8 +10,8 @@
 
 use super::{Cut, Link, MirroredTopic, Phase, Spec};
 use crate::Record;
+use crate::cluster_state::broker_config_record;
 use crate::config::ResourceKind;
-use crate::snapshot::config_record;
 use imbl::OrdMap;
 use std::fmt;
 use std::sync::Arc;
@@ -66,33 +66,30 @@ pub fn is_stored_in(kind: ResourceKind, name: &str) -> bool {
 
 pub(crate) fn link_record(name: &str, link: Option<&Link>) -> Record {
     let text = |it: &Link| format!("{} {} {}\n{}", it.epoch, it.is_paused, one_line(&it.refusal), it.spec);
-    record(format!("{LINK}{name}"), link.map(text))
+    broker_config_record(BROKER_ID, &format!("{LINK}{name}"), link.map(text))
 }
 
 pub(crate) fn topic_record(name: &str, topic: Option<&MirroredTopic>) -> Record {
     let text = |it: &MirroredTopic| format!("{} {} {} {} {}", it.link, it.id, it.source_id, it.since, it.phase.name());
-    record(format!("{TOPIC}{name}"), topic.map(text))
+    broker_config_record(BROKER_ID, &format!("{TOPIC}{name}"), topic.map(text))
 }
 
 /// Stops the copy of a partition for good, or with `None` forgets that.
 #[must_use]
 pub fn stop_record(TopicPartition { topic, partition }: TopicPartition, reason: Option<&str>) -> Record {
-    record(format!("{STOP}{topic}.{partition}"), reason.map(one_line))
+    broker_config_record(BROKER_ID, &format!("{STOP}{topic}.{partition}"), reason.map(one_line))
 }
 
 pub(crate) fn cut_record(
     TopicPartition { topic, partition }: TopicPartition,
     cut: Option<(LeaderEpoch, Cut)>,
 ) -> Record {
-    record(format!("{CUT}{topic}.{partition}"), cut.map(|(epoch, cut)| format!("{epoch} {cut}")))
+    let text = cut.map(|(epoch, cut)| format!("{epoch} {cut}"));
+    broker_config_record(BROKER_ID, &format!("{CUT}{topic}.{partition}"), text)
 }
 
 pub(crate) fn acl_record(id: Uuid, link: Option<&str>) -> Record {
-    record(format!("{ACL}{id}"), link.map(str::to_owned))
-}
-
-fn record(name: String, value: Option<String>) -> Record {
-    config_record(ResourceKind::Broker, &Text::from_static(BROKER_ID), &name.into(), value.map(Text::from).as_ref())
+    broker_config_record(BROKER_ID, &format!("{ACL}{id}"), link)
 }
 
 fn one_line(reason: &str) -> String {
