@@ -2,6 +2,7 @@
 
 use crate::delta::Delta;
 use crate::generated::{DelegationTokenRecord, Record, UserScramCredentialRecord};
+use base64ct::{Base64, Encoding};
 use imbl::OrdMap;
 use std::sync::Arc;
 use types::Text;
@@ -14,6 +15,24 @@ pub const SCRAM_SHA_512: i8 = 2;
 pub struct Users {
     scram: OrdMap<(Text, i8), Arc<UserScramCredentialRecord>>,
     tokens: OrdMap<Text, Arc<DelegationTokenRecord>>,
+}
+
+/// Reads a credential as Kafka formats it: `salt=..,stored_key=..,server_key=..,iterations=4096`.
+pub(crate) fn parse_credential(user: &str, mechanism: &str, fields: &str) -> Option<UserScramCredentialRecord> {
+    let bytes = |name| Base64::decode_vec(credential_field(fields, name)?).ok().map(bytes::Bytes::from);
+    Some(UserScramCredentialRecord {
+        name: user.into(),
+        mechanism: if mechanism == "SCRAM-SHA-512" { SCRAM_SHA_512 } else { SCRAM_SHA_256 },
+        salt: bytes("salt")?,
+        stored_key: bytes("stored_key")?,
+        server_key: bytes("server_key")?,
+        iterations: credential_field(fields, "iterations")?.parse().ok()?,
+        ..Default::default()
+    })
+}
+
+fn credential_field<'a>(fields: &'a str, name: &str) -> Option<&'a str> {
+    fields.split(',').find_map(|field| field.trim().strip_prefix(name)?.strip_prefix('='))
 }
 
 impl DelegationTokenRecord {

@@ -1,6 +1,6 @@
 //! Generates `docs/configuration.md`: `UPDATE_EXPECT=1 cargo test -p vltava-metadata reference`.
 
-use super::{Definition, Impact, Kind, OUR_DEFAULTS, ResourceKind, Status, UpdateMode, definition::NULL, definitions};
+use super::{Definition, Impact, OUR_DEFAULTS, ResourceKind, Status, UpdateMode, definition::NULL, definitions};
 use expect_test::expect_file;
 use std::fmt::Write;
 
@@ -77,20 +77,6 @@ fn plain(value: &str) -> &str {
     if value == NULL || value.is_empty() { "none" } else { value }
 }
 
-fn kind(known: &Definition) -> &'static str {
-    match known.kind {
-        Kind::Boolean => "boolean",
-        Kind::String => "string",
-        Kind::Int => "int",
-        Kind::Short => "short",
-        Kind::Long => "long",
-        Kind::Double => "double",
-        Kind::List => "list",
-        Kind::Class => "class",
-        Kind::Password => "password",
-    }
-}
-
 fn update_mode(known: &Definition, of: ResourceKind) -> &'static str {
     match known.mode {
         UpdateMode::ReadOnly if of == ResourceKind::Broker => "read-only",
@@ -135,7 +121,7 @@ fn the_reference_matches_the_definitions() {
                     format!(
                         "| `{}` | {} | {} | {} | {doc} |",
                         known.name,
-                        kind(known),
+                        format!("{:?}", known.kind).to_lowercase(),
                         default(known),
                         update_mode(known, of)
                     )

@@ -7,9 +7,8 @@ use crate::generated::{
     UserScramCredentialRecord,
 };
 use crate::image::Image;
-use crate::users::{SCRAM_SHA_256, SCRAM_SHA_512};
+use crate::users::{SCRAM_SHA_256, SCRAM_SHA_512, parse_credential};
 use crate::{cluster_state, upgrade};
-use base64ct::{Base64, Encoding};
 use std::collections::{BTreeMap, BTreeSet};
 use types::Text;
 
@@ -114,17 +113,8 @@ pub(super) fn initial_admin(image: &Image, credentials: &[UserScramCredentialRec
 fn configured(entries: Option<&Text>) -> impl Iterator<Item = UserScramCredentialRecord> {
     let credential = |entry: &str| {
         let (mechanism, fields) = entry.strip_suffix(']')?.split_once("=[")?;
-        let field = |name: &str| fields.split(',').find_map(|field| field.strip_prefix(name)?.strip_prefix('='));
-        let bytes = |name: &str| Base64::decode_vec(field(name)?).ok().map(bytes::Bytes::from);
-        Some(UserScramCredentialRecord {
-            name: Text::from(field("name")?),
-            mechanism: if mechanism == "SCRAM-SHA-512" { SCRAM_SHA_512 } else { SCRAM_SHA_256 },
-            salt: bytes("salt")?,
-            stored_key: bytes("stored_key")?,
-            server_key: bytes("server_key")?,
-            iterations: field("iterations")?.parse().ok()?,
-            ..Default::default()
-        })
+        let user = fields.split(',').find_map(|field| field.strip_prefix("name="))?;
+        parse_credential(user, mechanism, fields)
     };
     let entries = entries.map_or("", |text| text.as_str());
     entries.split(';').filter_map(credential)

@@ -88,7 +88,7 @@ pub fn entry(acl: &Acl) -> Option<Value> {
 }
 
 pub(super) fn import(tree: &Tree, records: &mut Vec<Record>) -> Result<(), String> {
-    for (root, pattern_type) in [("/kafka-acl", 3), ("/kafka-acl-extended/prefixed", 4)] {
+    for (pattern, root) in ROOTS {
         for (kind, resource_type) in RESOURCES {
             for (name, _) in children(tree, &format!("{root}/{kind}")) {
                 let path = format!("{root}/{kind}/{name}");
@@ -106,7 +106,7 @@ pub(super) fn import(tree: &Tree, records: &mut Vec<Record>) -> Result<(), Strin
                         id: Uuid::random(&mut Rng::new(hasher.finish())),
                         resource_type,
                         resource_name: Text::from(name),
-                        pattern_type,
+                        pattern_type: pattern.code(),
                         principal: text("principal"),
                         host: text("host"),
                         operation: code(&OPERATIONS, "operation")?,

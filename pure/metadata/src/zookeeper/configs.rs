@@ -2,9 +2,10 @@
 
 use super::tree::{Tree, children, read_json};
 use crate::config::ResourceKind;
-use crate::generated::client_quota_record::EntityData;
-use crate::generated::{ClientQuotaRecord, Record, UserScramCredentialRecord};
+use crate::generated::{Record, UserScramCredentialRecord};
+use crate::quotas;
 use crate::snapshot::config_record;
+use crate::users::parse_credential;
 use base64ct::{Base64, Encoding};
 use bytes::Bytes;
 use types::Text;
@@ -26,11 +27,7 @@ pub(super) fn import_configs(tree: &Tree, records: &mut Vec<Record>) -> Result<(
 
 /// Imports the quotas of users, client ids and IP addresses, and users' SCRAM credentials.
 pub(super) fn import_quotas_and_credentials(tree: &Tree, records: &mut Vec<Record>) -> Result<(), String> {
-    let part = |kind: &'static str, name: &str| EntityData {
-        entity_type: Text::from_static(kind),
-        entity_name: (name != DEFAULT).then(|| unescaped(name)),
-        ..Default::default()
-    };
+    let part = |kind: &'static str, name: &str| (Text::from_static(kind), (name != DEFAULT).then(|| unescaped(name)));
     let mut found = Vec::new();
     for (parent, kind) in [("users", "user"), ("clients", "client-id"), ("ips", "ip")] {
         for (name, _) in children(tree, &format!("/config/{parent}")) {
@@ -44,18 +41,16 @@ pub(super) fn import_quotas_and_credentials(tree: &Tree, records: &mut Vec<Recor
     }
     for (entity, set) in found {
         for (key, value) in set {
-            if let Some(mechanism) = ["SCRAM-SHA-256", "SCRAM-SHA-512"].iter().position(|known| key == *known) {
-                let name = entity[0].entity_name.clone().unwrap_or_default();
-                let user = password(&name, if mechanism == 0 { 1 } else { 2 }, &value);
-                records.push(
-                    user.ok_or_else(|| format!("the SCRAM credential of user {name} in ZooKeeper is malformed"))?,
-                );
+            if key == "SCRAM-SHA-256" || key == "SCRAM-SHA-512" {
+                let name = entity[0].1.clone().unwrap_or_default();
+                let credential = parse_credential(&name, &key, &value)
+                    .ok_or_else(|| format!("the SCRAM credential of user {name} in ZooKeeper is malformed"))?;
+                records.push(Record::UserScramCredential(credential));
                 continue;
             }
             let limit: f64 =
                 value.parse().map_err(|_| format!("the quota {key}={value} in ZooKeeper is not a number"))?;
-            let entity = entity.clone();
-            records.push(Record::ClientQuota(ClientQuotaRecord { entity, key, value: limit, ..Default::default() }));
+            records.push(quotas::record(&entity, &key, Some(limit)));
         }
     }
     Ok(())
@@ -68,22 +63,7 @@ fn values(tree: &Tree, path: &str) -> Result<Vec<(Text, Text)>, String> {
     Ok(set.filter_map(|(name, value)| Some((Text::from(name.as_str()), Text::from(value.as_str()?)))).collect())
 }
 
-/// `salt=..,stored_key=..,server_key=..,iterations=4096`
-fn password(user: &Text, mechanism: i8, text: &str) -> Option<Record> {
-    let part = |name: &str| text.split(',').find_map(|part| part.trim().strip_prefix(name)?.strip_prefix('='));
-    let bytes = |name: &str| Some(bytes::Bytes::from(Base64::decode_vec(part(name)?).ok()?));
-    Some(Record::UserScramCredential(UserScramCredentialRecord {
-        name: user.clone(),
-        mechanism,
-        salt: bytes("salt")?,
-        stored_key: bytes("stored_key")?,
-        server_key: bytes("server_key")?,
-        iterations: part("iterations")?.parse().ok()?,
-        ..Default::default()
-    }))
-}
-
-/// Formats a credential as its config name and value. The inverse of `password`.
+/// Formats a credential as its config name and value. The inverse of `parse_credential`.
 #[must_use]
 pub fn stored_password(known: &UserScramCredentialRecord) -> (&'static str, String) {
     let name = if known.mechanism == crate::users::SCRAM_SHA_512 { "SCRAM-SHA-512" } else { "SCRAM-SHA-256" };
