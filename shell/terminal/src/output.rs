@@ -4,6 +4,7 @@ use crate::error::CliError;
 use crate::table::printable_lines;
 use indicatif::HumanCount;
 pub use operations::text::{name, shell_words, some};
+use serde_json::Value;
 use std::io::Write;
 
 /// Writes text to standard output, with control characters escaped. A reader that exits early, as `head` does, is not a
@@ -13,6 +14,11 @@ pub fn write_out(text: impl AsRef<[u8]>) -> Result<(), CliError> {
         Err(error) if error.kind() == std::io::ErrorKind::BrokenPipe => std::process::exit(0),
         done => Ok(done?),
     }
+}
+
+/// Prints the JSON value on one line with `--json`, and otherwise the text.
+pub fn print(is_json: bool, json: impl FnOnce() -> Value, text: impl FnOnce() -> String) -> Result<(), CliError> {
+    write_out(if is_json { format!("{}\n", json()) } else { text() })
 }
 
 /// Writes bytes unchanged, such as records, and leaves a closed pipe to the caller.

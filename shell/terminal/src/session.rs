@@ -1,7 +1,7 @@
 //! The context of commands that connect to a cluster: common options, runtime, admin client and output format.
 
 use crate::error::{CliError, Kind, nearest};
-use crate::output::{some, write_out};
+use crate::output::{print, some};
 use crate::profile::Access;
 use crate::progress::{self, Unit};
 use crate::table::{Table, printable};
@@ -12,7 +12,8 @@ use operations::error::SECURITY_HINT;
 use operations::schemas::is_registry_property;
 pub use operations::session::all;
 use operations::session::{AdminSession, Frontend, Progress, SHORT_TIMEOUT, STALL_LIMIT};
-use serde_json::Value;
+use serde_json::{Value, json};
+use std::fmt::Display;
 use std::io::IsTerminal;
 use std::path::PathBuf;
 use std::pin::Pin;
@@ -88,6 +89,16 @@ impl Connection {
     /// Connects and runs a command.
     pub fn run(self, command: impl AsyncFnOnce(&Session) -> Result<(), CliError>) -> Result<(), CliError> {
         self.run_as(ADMIN, command)
+    }
+
+    /// As `run`, for requests whose result is needed after the connection has closed.
+    pub fn query<T>(self, requests: impl AsyncFnOnce(&Session) -> Result<T, CliError>) -> Result<T, CliError> {
+        let mut result = None;
+        self.run(async |session| {
+            result = Some(requests(session).await?);
+            Ok(())
+        })?;
+        Ok(result.expect("the command has run"))
     }
 
     /// As `run`, for a command that also acts as these client types and accepts their properties.
@@ -275,8 +286,7 @@ impl Session {
 
     /// Prints the JSON value with `--json`, and otherwise the text.
     pub fn print(&self, json: impl FnOnce() -> Value, text: impl FnOnce() -> String) -> Result<(), CliError> {
-        let text = if self.connection.json { format!("{}\n", json()) } else { text() };
-        write_out(text)
+        print(self.connection.json, json, text)
     }
 
     /// Prints a table, or the message `empty` if it has no rows.
@@ -296,6 +306,19 @@ impl Session {
         let what = printable(what);
         let text = || if mode.dry_run { format!("would {verb} {what}\n") } else { format!("{done} {what}\n") };
         self.print(|| json, text)
+    }
+
+    /// As `report_change`, for one named thing: `topic rivers` in text, and `{"topic": "rivers"}` in JSON.
+    pub fn report_named(
+        &self,
+        mode: DryRun,
+        verbs: [&str; 2],
+        kind: &str,
+        name: impl Display + Into<Value>,
+    ) -> Result<(), CliError> {
+        let what = format!("{kind} {name}");
+        let name: Value = name.into();
+        self.report_change(mode, verbs, &what, json!({ kind: name }))
     }
 
     /// A progress bar on standard error, hidden unless that is a terminal.

@@ -6,7 +6,7 @@ use serde_json::json;
 use std::path::{Path, PathBuf};
 use terminal::error::CliError;
 use terminal::guard::Effect;
-use terminal::output::{some, write_out};
+use terminal::output::some;
 use terminal::schema_registry::{self, URL_HELP};
 use terminal::session::{Connection, DryRun, Session};
 use terminal::table::count;
@@ -173,16 +173,17 @@ impl Apply {
 
 impl Diff {
     pub fn run(self) -> Result<(), CliError> {
-        let ((manifest, options), mut plan) = (self.input.read()?, Plan::default());
-        self.target.connection().run(async |session| {
+        let (manifest, options) = self.input.read()?;
+        let plan = self.target.connection().query(async |session| {
             let cluster = self.target.cluster(session, manifest.needs_registry(&options)).await?;
-            plan = cluster.plan(&manifest, &options).await?;
+            let plan = cluster.plan(&manifest, &options).await?;
             let text = match session.connection.json {
                 true => terminal::table::printable_lines(&format!("{}\n", plan.json())),
                 false => format!("{plan}{}", summary("planned", &plan, &cluster)),
             };
             // `write_out` would exit with 0, which means no difference, if the pipe is closed.
-            Ok(terminal::output::write_through(text.as_bytes())?)
+            terminal::output::write_through(text.as_bytes())?;
+            Ok(plan)
         })?;
         if plan.is_empty() {
             return Ok(());
@@ -220,11 +221,7 @@ impl Export {
             if let Err(why) = manifest::parse(Path::new("export"), &text) {
                 session.warn(&format!("edit the export before you apply it: {why}"));
             }
-            write_out(if session.connection.json {
-                format!("{}\n", json!({ "manifest": text, "omitted": omitted }))
-            } else {
-                text
-            })
+            session.print(|| json!({ "manifest": text, "omitted": omitted }), || text.clone())
         })
     }
 }

@@ -5,7 +5,7 @@ use operations::schemas::{Settings as RegistrySettings, URL_PROPERTY};
 use serde_json::{Value, json};
 use std::path::{Path, PathBuf};
 use terminal::error::CliError;
-use terminal::output::write_out;
+use terminal::output::print;
 use terminal::profile::{self, Access, BOOTSTRAP, Profile, Store, is_public};
 use terminal::session::{Connection, pair};
 use terminal::table::Table;
@@ -104,7 +104,7 @@ impl Profiles {
             Action::Use { name, .. } => select(&store, name.as_deref()),
             Action::Delete { name } => store.delete(name).map(|()| done("deleted", name)),
         }?;
-        write_out(if self.json { format!("{json}\n") } else { text })
+        print(self.json, || json, || text)
     }
 }
 

@@ -11,7 +11,7 @@ use server::restore::{self, Depth, GroupChanges, Mode, PartitionReport, Selectio
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use terminal::error::CliError;
-use terminal::output::{some, write_out};
+use terminal::output::{print, some};
 use terminal::table::{Table, count, printable, size};
 use vltava_client::{NodeId, Text, Timestamp};
 
@@ -137,7 +137,7 @@ impl Restore {
         }));
         let mut report = Report { plan, partitions, groups, node: config.settings.node_id(), applied: None };
         let result = self.apply(&config, &mut report);
-        write_out(if self.json { format!("{}\n", report.json()) } else { report.text(result.is_ok()) })?;
+        print(self.json, || report.json(), || report.text(result.is_ok()))?;
         result
     }
 
@@ -152,7 +152,7 @@ impl Restore {
                 it.topics.as_ref().err()
             ]));
         }
-        write_out(if self.json { format!("{}\n", table.json()) } else { table.to_string() })
+        print(self.json, || table.json(), || table.to_string())
     }
 
     fn apply(&self, config: &Config, report: &mut Report) -> Result<(), CliError> {

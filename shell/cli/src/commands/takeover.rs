@@ -4,14 +4,14 @@
 use crate::kafka::cluster::metadata_version;
 use crate::migration::rollback::{DISCARD_FIX, discarded_configs, missing_for_kafka, unpromoted_mirrors};
 use clap::Args;
-use serde_json::json;
+use serde_json::{Value, json};
 use server::config::{Config, Options, has_authorizer};
 use server::inspect::reimport::{self, Earlier};
 use server::inspect::{KafkaRejection, RETENTION_PAUSED, Settings, stored_settings};
 use server::{Found, LastUser};
 use std::path::PathBuf;
 use terminal::error::CliError;
-use terminal::output::{shell_words, some, write_out};
+use terminal::output::{print, shell_words, some};
 use terminal::table::{count, count_as, size};
 
 /// An empty file, so that only the environment configures the node.
@@ -134,7 +134,7 @@ impl Takeover {
                 Err(refusal) => report.blockers.push(refusal),
             }
         }
-        write_out(if self.json { report.json(&found) } else { self.text(&report, &found) })?;
+        print(self.json, || report.json(&found), || self.text(&report, &found))?;
         match report.blockers.len() {
             0 => Ok(()),
             1 => Err(CliError::failed("1 problem must be fixed first")),
@@ -392,9 +392,9 @@ impl Report {
         }
     }
 
-    fn json(&self, found: &Found) -> String {
+    fn json(&self, found: &Found) -> Value {
         let groups: Vec<_> = found.newer_groups.values().flatten().map(ToString::to_string).collect();
-        let report = json!({
+        json!({
             "cluster": found.cluster_id,
             "node": found.node_id,
             "metadata_version": metadata_version(found.metadata_version),
@@ -407,7 +407,6 @@ impl Report {
             "notes": self.notes,
             "to_change": self.blockers,
             "plan": self.plan,
-        });
-        format!("{report}\n")
+        })
     }
 }

@@ -4,7 +4,6 @@ use crate::cluster_snapshot::ClusterSnapshot;
 use clap::Args;
 use operations::cordon::{cordon, uncordon};
 use operations::reassignment_plan::check_known;
-use serde_json::json;
 use std::time::Duration;
 use terminal::error::CliError;
 use terminal::session::{DryRun, Session};
@@ -71,7 +70,7 @@ impl Target {
             }
             confirm(session, node, is_cordoned).await?;
         }
-        session.report_change(self.mode, words, &format!("broker {node}"), json!({ "broker": node.0 }))
+        session.report_named(self.mode, words, "broker", node.0)
     }
 }
 

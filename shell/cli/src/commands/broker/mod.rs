@@ -209,11 +209,6 @@ impl Unregister {
         if !self.mode.dry_run {
             session.request(format!("unregistering broker {node}"), session.client.unregister_broker(node)).await?;
         }
-        session.report_change(
-            self.mode,
-            ["unregister", "unregistered"],
-            &format!("broker {node}"),
-            json!({ "broker": node.0 }),
-        )
+        session.report_named(self.mode, ["unregister", "unregistered"], "broker", node.0)
     }
 }

@@ -12,7 +12,7 @@ use std::fs::{self, File};
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 use terminal::error::CliError;
-use terminal::output::write_out;
+use terminal::output::print;
 use terminal::session::Connection;
 
 const METADATA_TOPIC: &str = "__cluster_metadata";
@@ -58,13 +58,9 @@ impl SetAside {
             Unclaimed::Taken(reason) => CliError::failed(format!("{reason}; stop it first")),
             Unclaimed::Unusable(reason) => CliError::failed(reason),
         })?;
-        let mut report = None;
-        if !self.copy && !self.force {
-            connection.clone().run(async |session| {
-                report = Some(compare(session, &source, self.deleted_before).await?);
-                Ok(())
-            })?;
-        }
+        let compared =
+            || connection.clone().query(async |session| compare(session, &source, self.deleted_before).await);
+        let report = if self.copy || self.force { None } else { Some(compared()?) };
         let verdict = report.as_ref().map_or(Ok(()), |report| report.result());
         let (from, to, verb) = (self.directory.display(), target.display(), if self.copy { "copied" } else { "moved" });
         let mut text = report.as_ref().map(|report| report.text()).unwrap_or_default();
@@ -75,7 +71,7 @@ impl SetAside {
         }
         let comparison = report.map(|report| report.json());
         let json = json!({ verb: verdict.is_ok(), "to": to.to_string(), "comparison": comparison });
-        write_out(if connection.json { format!("{json}\n") } else { text })?;
+        print(connection.json, || json, || text)?;
         verdict
     }
 

@@ -3,13 +3,13 @@
 
 use crate::commands::serve::read_config;
 use clap::Args;
-use serde_json::json;
+use serde_json::{Value, json};
 use server::config::Options;
 use server::disk::LocalDisk;
 use server::{MetadataRepair, PartitionFate, Recovery};
 use std::path::PathBuf;
 use terminal::error::CliError;
-use terminal::output::write_out;
+use terminal::output::print;
 use terminal::session::Connection;
 use terminal::table::count;
 
@@ -67,11 +67,8 @@ impl Recover {
         if let Some(repair) = server::plan_metadata_repair(&config).map_err(CliError::failed)? {
             self.check_node_id(repair.node.0)?;
             let backup = self.apply.then(|| repair.apply()).transpose().map_err(CliError::failed)?;
-            return write_out(if connection.json {
-                repair_json(&repair, backup)
-            } else {
-                repair_text(&repair, backup)
-            });
+            let backup = backup.as_deref();
+            return print(connection.json, || repair_json(&repair, backup), || repair_text(&repair, backup));
         }
         let (plan, running) = server::plan_recovery(&config, self.lost.as_deref()).map_err(CliError::failed)?;
         self.check_node_id(plan.node.0)?;
@@ -89,7 +86,7 @@ impl Recover {
             )));
         }
         let backup = (self.apply && plan.is_needed).then(|| plan.apply()).transpose().map_err(CliError::failed)?;
-        write_out(if connection.json { json(&plan, backup) } else { text(&plan, backup) })
+        print(connection.json, || json(&plan, backup.as_deref()), || text(&plan, backup.as_deref()))
     }
 
     fn check_node_id(&self, node: i32) -> Result<(), CliError> {
@@ -104,7 +101,7 @@ impl Recover {
 
 fn repair_text(
     MetadataRepair { node, cluster_id, end, findings, image, .. }: &MetadataRepair,
-    backup: Option<String>,
+    backup: Option<&str>,
 ) -> String {
     let next = match backup {
         None => "Dry run: nothing was changed. Add --apply to replace the log with a snapshot of them.".to_owned(),
@@ -121,15 +118,14 @@ fn repair_text(
 }
 
 /// Has the fields of a quorum recovery too.
-fn repair_json(repair: &MetadataRepair, backup: Option<String>) -> String {
-    let report = json!({
+fn repair_json(repair: &MetadataRepair, backup: Option<&str>) -> Value {
+    json!({
         "cluster": repair.cluster_id, "node": repair.node.0, "epoch": repair.end.epoch.0, "offset": repair.end.end_offset.0,
         "needed": true, "applied": backup.is_some(), "backup": backup, "damage": repair.findings,
         "expected_brokers": repair.image.brokers().map(|it| it.id.0).filter(|id| *id != repair.node.0).collect::<Vec<_>>(),
         "intact_partitions": repair.image.partition_count(),
         "removed_voters": [], "lost_nodes": [], "out_of_sync_partitions": [], "lost_partitions": [],
-    });
-    format!("{report}\n")
+    })
 }
 
 fn partitions(plan: &Recovery<LocalDisk>, fate: PartitionFate) -> Vec<&str> {
@@ -141,7 +137,7 @@ fn list(items: impl IntoIterator<Item = impl ToString>) -> String {
     if items.is_empty() { "none".to_owned() } else { items.join(", ") }
 }
 
-fn text(plan: &Recovery<LocalDisk>, backup: Option<String>) -> String {
+fn text(plan: &Recovery<LocalDisk>, backup: Option<&str>) -> String {
     let Recovery { node, cluster_id, end, .. } = plan;
     let title =
         format!("node {node} of cluster {cluster_id}: metadata up to epoch {}, offset {}", end.epoch, end.end_offset);
@@ -183,8 +179,8 @@ fn text(plan: &Recovery<LocalDisk>, backup: Option<String>) -> String {
     )
 }
 
-fn json(plan: &Recovery<LocalDisk>, backup: Option<String>) -> String {
-    let report = json!({
+fn json(plan: &Recovery<LocalDisk>, backup: Option<&str>) -> Value {
+    json!({
         "cluster": plan.cluster_id,
         "node": plan.node.0,
         "epoch": plan.end.epoch.0,
@@ -198,6 +194,5 @@ fn json(plan: &Recovery<LocalDisk>, backup: Option<String>) -> String {
         "intact_partitions": partitions(plan, PartitionFate::Intact).len(),
         "out_of_sync_partitions": partitions(plan, PartitionFate::Behind),
         "lost_partitions": partitions(plan, PartitionFate::Lost),
-    });
-    format!("{report}\n")
+    })
 }

@@ -2,12 +2,12 @@
 
 use crate::commands::serve::read_config;
 use clap::Args;
-use serde_json::json;
+use serde_json::{Value, json};
 use server::config::Options;
 use server::inspect::repair::{self, Plan};
 use std::path::PathBuf;
 use terminal::error::CliError;
-use terminal::output::write_out;
+use terminal::output::print;
 use terminal::session::Connection;
 
 /// Bring a ZooKeeper that was restored from a backup up to date, from this broker's copy of the metadata.
@@ -67,16 +67,14 @@ impl RepairZookeeper {
         let config = read_config(&Options { data_dir, config, set, ..Options::default() })?;
         let plan = if self.apply { repair::plan_with_reports(&config) } else { repair::plan(&config) };
         let Some(plan) = plan.map_err(CliError::failed)? else {
-            return write_out(match connection.json {
-                true => format!("{}\n", json!({ "needed": false, "applied": false })),
-                false => "nothing to repair: ZooKeeper has all metadata that this broker has applied\n".to_owned(),
-            });
+            let text = "nothing to repair: ZooKeeper has all metadata that this broker has applied\n";
+            return print(connection.json, || json!({ "needed": false, "applied": false }), || text.to_owned());
         };
         let applies = self.apply && (self.force || plan.risks.is_empty());
         if applies {
             repair::apply(&config, &plan).map_err(CliError::failed)?;
         }
-        write_out(if connection.json { to_json(&plan, applies) } else { to_text(&plan, applies) })?;
+        print(connection.json, || to_json(&plan, applies), || to_text(&plan, applies))?;
         if self.apply && !applies {
             return Err(CliError::failed(
                 "the repair may lose metadata: resolve the risks above, or accept them with --force",
@@ -105,8 +103,8 @@ fn to_text(plan: &Plan, is_applied: bool) -> String {
     format!("{}\n\n{result}\n", lines.join("\n"))
 }
 
-fn to_json(plan: &Plan, is_applied: bool) -> String {
-    let report = json!({
+fn to_json(plan: &Plan, is_applied: bool) -> Value {
+    json!({
         "needed": true,
         "applied": is_applied,
         "zookeeper_offset": plan.zookeeper_offset.0,
@@ -114,6 +112,5 @@ fn to_json(plan: &Plan, is_applied: bool) -> String {
         "restored_topics": plan.restored_topics,
         "removed_topics": plan.removed_topics,
         "risks": plan.risks,
-    });
-    format!("{report}\n")
+    })
 }

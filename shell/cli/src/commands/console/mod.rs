@@ -7,7 +7,7 @@ use serde_json::json;
 use std::net::TcpListener;
 use std::time::Duration;
 use terminal::error::CliError;
-use terminal::output::write_out;
+use terminal::output::print;
 use terminal::schema_registry;
 use terminal::selectors::span;
 use terminal::session::Connection;
@@ -112,11 +112,7 @@ impl Console {
                 registry: registry.ok_or_else(|| "start it with --schema-registry URL".to_owned()),
             });
             let stop = stopped();
-            write_out(if self.connection.json {
-                format!("{}\n", json!({ "url": url }))
-            } else {
-                format!("web console: {url}\n")
-            })?;
+            print(self.connection.json, || json!({ "url": url }), || format!("web console: {url}\n"))?;
             tokio::select! {
                 served = server::extension::serve_http(listener, router) => Ok(served?),
                 () = stop => Ok(()),

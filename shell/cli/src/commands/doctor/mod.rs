@@ -86,7 +86,7 @@ impl Doctor {
             // Problems are expected in a bug report.
             failure = contents.is_empty().then(|| "no node sent its diagnostics".to_owned());
         }
-        terminal::output::write_out(if connection.json { format!("{json}\n") } else { text })?;
+        terminal::output::print(connection.json, || json, || text)?;
         failure.map_or(Ok(()), |message| Err(CliError::failed(message)))
     }
 }

@@ -295,12 +295,7 @@ impl Delete {
                     done => done.map_err(session.context(format!("deleting group `{name}`")))?,
                 }
             }
-            session.report_change(
-                self.mode,
-                ["delete", "deleted"],
-                &format!("group {name}"),
-                json!({ "group": name }),
-            )?;
+            session.report_named(self.mode, ["delete", "deleted"], "group", name.as_str())?;
         }
         Ok(())
     }

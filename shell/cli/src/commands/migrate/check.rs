@@ -2,10 +2,11 @@
 
 use super::{NODE_COLUMNS, Target, node_cells};
 use crate::migration::findings::{Finding, Severity, findings};
+use crate::migration::inspection::inspect;
 use clap::Args;
 use serde_json::{Value, json};
 use terminal::error::CliError;
-use terminal::output::write_out;
+use terminal::output::print;
 use terminal::table::{Table, count, printable};
 
 const NOT_VISIBLE: &str = "Segments, key stores and JAAS files were not inspected: `vltava takeover` checks them on each \
@@ -39,7 +40,7 @@ pub struct Check {}
 
 impl Check {
     pub(super) fn run(&self, target: &Target) -> Result<(), CliError> {
-        let inventory = target.inspect()?;
+        let inventory = target.connection.clone().query(async |session| inspect(session, &target.access).await)?;
         let findings = findings(&inventory);
         let mut nodes = Table::new(NODE_COLUMNS);
         inventory.nodes.iter().for_each(|(id, node)| nodes.row(node_cells(*id, node).into()));
@@ -51,13 +52,10 @@ impl Check {
                 ("blocked", Err(CliError::failed(format!("{} must be fixed first", count(blockers, "blocker")))))
             }
         };
-        write_out(if target.connection.json {
-            let findings: Value = findings.iter().map(to_json).collect();
-            format!("{}\n", json!({ "result": result, "nodes": nodes.json(), "findings": findings }))
-        } else {
-            let findings: String = findings.iter().map(to_text).collect();
-            format!("{nodes}\n{findings}{NOT_VISIBLE}\nresult: {result}\n")
-        })?;
+        let described: Value = findings.iter().map(to_json).collect();
+        let json = || json!({ "result": result, "nodes": nodes.json(), "findings": described });
+        let listed: String = findings.iter().map(to_text).collect();
+        print(target.connection.json, json, || format!("{nodes}\n{listed}{NOT_VISIBLE}\nresult: {result}\n"))?;
         outcome
     }
 }

@@ -3,14 +3,14 @@
 mod check;
 mod status;
 
-use crate::migration::inspection::{Access, inspect};
-use crate::migration::{Inventory, Node, Software};
+use crate::migration::inspection::Access;
+use crate::migration::{Node, Software};
 use clap::{Args, Subcommand};
 use serde_json::{Value, json};
 use server::inspect::compatibility::KafkaRelease;
 use std::path::PathBuf;
 use terminal::error::CliError;
-use terminal::session::{Connection, Session};
+use terminal::session::Connection;
 use vltava_client::NodeId;
 
 /// The columns of `node_cells`.
@@ -58,22 +58,6 @@ impl Migrate {
             Action::Check(check) => check.run(&target),
             Action::Status(status) => status.run(&target),
         }
-    }
-}
-
-impl Target {
-    fn inspect(&self) -> Result<Inventory, CliError> {
-        self.connect(async |session| inspect(session, &self.access).await)
-    }
-
-    /// Connects afresh, so that no state of a restarted node is reused.
-    fn connect<T>(&self, requests: impl AsyncFnOnce(&Session) -> Result<T, CliError>) -> Result<T, CliError> {
-        let mut result = None;
-        self.connection.clone().run(async |session| {
-            result = Some(requests(session).await?);
-            Ok(())
-        })?;
-        Ok(result.expect("the command has run"))
     }
 }
 

@@ -82,7 +82,8 @@ impl Status {
     }
 
     fn report(&self, target: &Target) -> Result<Report, CliError> {
-        let (inventory, checked) = target.connect(async |session| {
+        // Connects afresh, so that no state of a restarted node is reused.
+        let (inventory, checked) = target.connection.clone().query(async |session| {
             let inventory = inspect(session, &target.access).await?;
             let checked = check_stops(session, &inventory).await;
             Ok((inventory, checked))

@@ -87,24 +87,14 @@ struct Remove {
 impl Pause {
     async fn run(&self, session: &Session) -> Result<(), CliError> {
         mirror::set_paused(session, &self.link, true).await?;
-        session.report_change(
-            APPLIED,
-            ["pause", "paused"],
-            &format!("link {}", self.link),
-            json!({ "link": self.link }),
-        )
+        session.report_named(APPLIED, ["pause", "paused"], "link", self.link.as_str())
     }
 }
 
 impl Resume {
     async fn run(&self, session: &Session) -> Result<(), CliError> {
         mirror::set_paused(session, &self.link, false).await?;
-        session.report_change(
-            APPLIED,
-            ["resume", "resumed"],
-            &format!("link {}", self.link),
-            json!({ "link": self.link }),
-        )
+        session.report_named(APPLIED, ["resume", "resumed"], "link", self.link.as_str())
     }
 }
 

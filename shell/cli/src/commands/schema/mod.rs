@@ -10,7 +10,7 @@ use clap::{Args, Subcommand};
 use operations::schemas::{Error, RegistryClient, Version};
 use serde_json::Value;
 use terminal::error::{CliError, nearest};
-use terminal::output::write_out;
+use terminal::output::print;
 use terminal::schema_registry::{self, URL_HELP};
 use terminal::session::Connection;
 use terminal::table::printable;
@@ -111,7 +111,7 @@ impl Action {
 impl Context {
     /// Prints the JSON value with `--json`, and otherwise the text.
     fn print(&self, json: impl FnOnce() -> Value, text: impl FnOnce() -> String) -> Result<(), CliError> {
-        write_out(if self.is_json { format!("{}\n", json()) } else { text() })
+        print(self.is_json, json, text)
     }
 
     /// Prints a result whose text is one line.

@@ -157,12 +157,7 @@ impl Create {
                 result.map_err(session.context(format!("creating topic `{name}`")))?;
             }
             if created && self.mode.dry_run {
-                session.report_change(
-                    self.mode,
-                    ["create", "created"],
-                    &format!("topic {name}"),
-                    json!({ "topic": name }),
-                )?;
+                session.report_named(self.mode, ["create", "created"], "topic", name.as_str())?;
                 continue;
             }
             let known = session.topic(name).await?;
@@ -231,12 +226,7 @@ impl Alter {
             }
             session.client.create_partitions(topic.name.clone(), total, is_dry_run).await.map_err(doing())?;
         }
-        session.report_change(
-            self.mode,
-            ["alter", "altered"],
-            &format!("topic {}", self.topic),
-            json!({ "topic": self.topic }),
-        )
+        session.report_named(self.mode, ["alter", "altered"], "topic", self.topic.as_str())
     }
 }
 
@@ -273,12 +263,7 @@ impl Delete {
                 let text = || format!("topic {name} does not exist\n");
                 session.print(|| json!({ "topic": name, "deleted": false }), text)?;
             } else {
-                session.report_change(
-                    self.mode,
-                    ["delete", "deleted"],
-                    &format!("topic {name}"),
-                    json!({ "topic": name }),
-                )?;
+                session.report_named(self.mode, ["delete", "deleted"], "topic", name.as_str())?;
             }
         }
         Ok(())

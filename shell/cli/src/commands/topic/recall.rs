@@ -1,7 +1,6 @@
 //! `vltava topic recall`: disables tiering, and waits until every replica has all records on its disk again.
 
 use clap::Args;
-use serde_json::json;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use terminal::error::CliError;
@@ -60,8 +59,7 @@ impl Recall {
             }
         }
         for topic in topics.iter().filter(|topic| !self.all || tiered.contains(&topic.name)) {
-            let what = format!("topic {}", topic.name);
-            session.report_change(self.mode, ["recall", "recalled"], &what, json!({ "topic": topic.name.as_str() }))?;
+            session.report_named(self.mode, ["recall", "recalled"], "topic", topic.name.as_str())?;
         }
         Ok(())
     }
