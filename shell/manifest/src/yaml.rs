@@ -1,6 +1,6 @@
 //! Builds a tree with line numbers from YAML events. Scalars stay text: their position in a manifest decides their type.
 
-use operations::error::nearest;
+use operations::error::suggestion;
 use saphyr_parser::{Event, Parser, ScalarStyle, Span, StrInput};
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -137,8 +137,7 @@ impl Entry {
     }
 
     pub fn unknown(&self, known: &[&str]) -> Error {
-        let hint = nearest(&self.key, known.iter().copied())
-            .map_or_else(|| format!("expected one of {}", known.join(", ")), |key| format!("did you mean `{key}`?"));
+        let hint = suggestion(&self.key, known.iter().copied(), &format!("expected one of {}", known.join(", ")));
         self.error(format!("unknown key `{}`: {hint}", self.key))
     }
 }

@@ -169,6 +169,11 @@ pub fn nearest<'a>(given: &str, known: impl Iterator<Item = &'a str>) -> Option<
     close.min().map(|(_, name)| name)
 }
 
+/// Suggests the known name that is most similar to the given one, and `otherwise` if none is close.
+pub fn suggestion<'a>(given: &str, known: impl Iterator<Item = &'a str>, otherwise: &str) -> String {
+    nearest(given, known).map_or_else(|| otherwise.to_owned(), |name| format!("did you mean `{name}`?"))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -8,8 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use tokio::time::Instant;
 use vltava_client::{
-    Error, ErrorCode, NodeId, Overview, Partition, PartitionIndex, Quorum, QuorumReplica, Reassignment, Text, Topic,
-    TopicPartition,
+    Error, ErrorCode, NodeId, Overview, Partition, Quorum, QuorumReplica, Reassignment, Text, Topic, TopicPartition,
 };
 
 const MIN_ISR: &str = "min.insync.replicas";
@@ -119,33 +118,18 @@ impl Health {
 
     /// Also returns why `under_min_isr` is incomplete, if it is: it needs the topics' configurations.
     pub async fn best_effort(session: &dyn AdminSession, overview: &Overview) -> (Health, Option<OperationError>) {
-        let mut health = Health::default();
-        let mut behind: BTreeMap<Text, Vec<(PartitionIndex, usize)>> = BTreeMap::new();
-        for topic in overview.topics.iter().filter(|topic| topic.error.is_ok()) {
-            health.partitions += topic.partitions.len();
-            for partition in &topic.partitions {
-                if partition.isr.len() < partition.replicas.len() {
-                    health.under_replicated.push((topic.name.clone(), partition.index));
-                    behind.entry(topic.name.clone()).or_default().push((partition.index, partition.isr.len()));
-                }
-                if partition.leader.is_none() {
-                    health.leaderless.push((topic.name.clone(), partition.index));
-                }
-            }
-        }
-        let topics: Vec<Text> = overview
-            .topics
-            .iter()
-            .map(|topic| &topic.name)
-            .filter(|name| behind.contains_key(*name))
-            .cloned()
-            .collect();
-        let (found, failure) = min_isr(session, &topics).await;
-        for topic in topics {
-            let min_isr = found.get(&topic).copied().unwrap_or(1);
-            let under = behind.get(&topic).into_iter().flatten().filter(|(_, in_sync)| *in_sync < min_isr);
-            health.under_min_isr.extend(under.map(|(index, _)| (topic.clone(), *index)));
-        }
+        let topics = || overview.topics.iter().filter(|topic| topic.error.is_ok());
+        let is_behind = |it: &Partition| it.isr.len() < it.replicas.len();
+        let behind = topics().filter(|topic| topic.partitions.iter().any(is_behind)).map(|topic| topic.name.clone());
+        let (found, failure) = min_isr(session, &Vec::from_iter(behind)).await;
+        let required = |topic: &Text| found.get(topic).copied().unwrap_or(1);
+        let health = Health {
+            partitions: topics().map(|topic| topic.partitions.len()).sum(),
+            under_replicated: select(overview, |_, it| is_behind(it)),
+            under_min_isr: select(overview, |topic, it| is_behind(it) && it.isr.len() < required(topic)),
+            leaderless: select(overview, |_, it| it.leader.is_none()),
+            moves: Moves::new(),
+        };
         (health, failure)
     }
 
@@ -156,23 +140,17 @@ impl Health {
 
     /// Drops the under-replication that is only due to these reassignments.
     #[must_use]
-    pub fn during(mut self, moves: Moves, overview: &Overview) -> Health {
-        let partitions = overview.topics.iter().flat_map(|topic| topic.partitions.iter().map(move |it| (topic, it)));
-        self.under_replicated = partitions
-            .filter(|(topic, it)| topic.error.is_ok() && it.isr.len() < replication_factor(&topic.name, it, &moves))
-            .map(|(topic, it)| (topic.name.clone(), it.index))
-            .collect();
-        Health { moves, ..self }
+    pub fn during(self, moves: Moves, overview: &Overview) -> Health {
+        let under_replicated = select(overview, |topic, it| it.isr.len() < replication_factor(topic, it, &moves));
+        Health { under_replicated, moves, ..self }
     }
 
     /// Drops the under-replication that is only due to these nodes, whose absence is planned.
     #[deprecated(note = "`diagnosis::diagnose` accounts for maintenance")]
     pub fn excuse(&mut self, overview: &Overview, planned: &BTreeSet<NodeId>) {
-        let partitions = overview.topics.iter().flat_map(|topic| topic.partitions.iter().map(move |it| (topic, it)));
-        let unplanned: BTreeSet<TopicPartition> = partitions
-            .filter(|(_, it)| it.replicas.iter().any(|node| !it.isr.contains(node) && !planned.contains(node)))
-            .map(|(topic, it)| (topic.name.clone(), it.index))
-            .collect();
+        let is_missing = |it: &Partition, node: &NodeId| !it.isr.contains(node) && !planned.contains(node);
+        let unplanned =
+            BTreeSet::from_iter(select(overview, |_, it| it.replicas.iter().any(|node| is_missing(it, node))));
         self.under_replicated.retain(|partition| unplanned.contains(partition));
     }
 
@@ -181,4 +159,11 @@ impl Health {
         json!({ "partitions": self.partitions, "under_replicated": names(&self.under_replicated),
             "under_min_isr": names(&self.under_min_isr), "without_leader": names(&self.leaderless) })
     }
+}
+
+/// The partitions that pass a test, which also gets the topic's name.
+fn select(overview: &Overview, test: impl Fn(&Text, &Partition) -> bool) -> Vec<TopicPartition> {
+    let topics = overview.topics.iter().filter(|topic| topic.error.is_ok());
+    let partitions = topics.flat_map(|topic| topic.partitions.iter().map(move |it| (&topic.name, it)));
+    partitions.filter(|(topic, it)| test(topic, it)).map(|(topic, it)| (topic.clone(), it.index)).collect()
 }

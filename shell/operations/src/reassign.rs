@@ -9,7 +9,7 @@ use crate::throttle::{self, Rate, Temporary};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::pin::{Pin, pin};
 use std::time::Duration;
-use vltava_client::{Error, ErrorCode, NodeId, PartitionIndex, Reassignment, Refused, Text, TopicPartition};
+use vltava_client::{Error, ErrorCode, NodeId, PartitionIndex, Reassignment, Refused, TopicPartition};
 
 /// The most concurrent moves: enough to keep brokers busy, and few enough that stopping leaves little in progress.
 const MOVING_MAX: usize = 32;
@@ -51,26 +51,21 @@ impl Executor<'_> {
         let mut stop = pin!(self.session.stopped());
         let all: Vec<Move> = self.ongoing.iter().map(as_move).chain(self.moves.iter().cloned()).collect();
         let throttle = self.set_throttle(&all).await?;
-        let failed = match self.moves(&mut stop, &mut outcome).await {
-            Err(Stopped { is_stopped: true, problem }) => {
-                if let Some(throttle) = throttle {
-                    let refused = throttle.interrupt().await;
-                    refused.iter().for_each(|why| self.session.warn(&format!("failed to restore a throttle: {why}")));
-                }
-                return Err(problem);
+        let result = self.moves(&mut stop, &mut outcome).await;
+        if let Ok(Some(in_flight)) = result {
+            if let Some(throttle) = throttle {
+                let refused = throttle.interrupt().await;
+                refused.iter().for_each(|why| self.session.warn(&format!("failed to restore a throttle: {why}")));
             }
-            Err(stopped) => Some(stopped.problem),
-            Ok(()) => None,
-        };
+            return Err(self.stopped(outcome.moved, in_flight));
+        }
         if let Some(throttle) = throttle {
             let refused = throttle.end().await;
             if self.throttle.is_some() {
                 outcome.warnings.extend(refused.iter().map(|why| format!("failed to remove a throttle: {why}")));
             }
         }
-        if let Some(problem) = failed {
-            return Err(problem);
-        }
+        result?;
         self.elect(&mut outcome).await?;
         Ok(outcome)
     }
@@ -94,7 +89,12 @@ impl Executor<'_> {
         Err(error)
     }
 
-    async fn moves(&self, stop: &mut Pin<&mut impl Future<Output = ()>>, outcome: &mut Outcome) -> Result<(), Stopped> {
+    /// If the user interrupts it, returns the number of moves in progress.
+    async fn moves(
+        &self,
+        stop: &mut Pin<&mut impl Future<Output = ()>>,
+        outcome: &mut Outcome,
+    ) -> Result<Option<usize>, OperationError> {
         let mut waiting: VecDeque<&Move> = self.moves.iter().collect();
         let mut in_flight: BTreeMap<TopicPartition, &Move> = BTreeMap::new();
         let mut before = self.ongoing.clone();
@@ -108,7 +108,7 @@ impl Executor<'_> {
             }
             progress.show(self, outcome.moved, &in_flight, round).await;
             tokio::select! {
-                () = &mut *stop => return Err(self.stopped(outcome.moved, in_flight.len())),
+                () = &mut *stop => return Ok(Some(in_flight.len())),
                 () = tokio::time::sleep(POLL) => {}
             }
             let moving = with_retries(async || self.session.client().reassignments().await).await;
@@ -123,7 +123,7 @@ impl Executor<'_> {
         }
         progress.bar.finish();
         outcome.awaited = self.ongoing.len();
-        self.verify(&refused).await
+        self.verify(&refused).await.map(|()| None)
     }
 
     /// Submits moves, and returns a message for each rejected one.
@@ -135,10 +135,8 @@ impl Executor<'_> {
         if moves.is_empty() {
             return Ok(Vec::new());
         }
-        let nodes = |known: &Move| Some(known.to.iter().copied().map(NodeId).collect::<Vec<_>>());
-        let targets: BTreeMap<TopicPartition, _> =
-            moves.iter().map(|known| (topic_partition(known), nodes(known))).collect();
-        in_flight.extend(moves.iter().map(|known| (topic_partition(known), *known)));
+        let targets: BTreeMap<_, _> = moves.iter().copied().map(Move::target).collect();
+        in_flight.extend(moves.iter().map(|known| (known.partition(), *known)));
         let refused = with_retries(async || self.session.client().reassign(targets.clone()).await).await;
         let refused = refused.map_err(self.session.context("moving replicas"))?;
         let messages = refused.into_iter().filter_map(|(partition, refused)| {
@@ -150,7 +148,7 @@ impl Executor<'_> {
         Ok(messages.collect())
     }
 
-    fn stopped(&self, moved: usize, in_flight: usize) -> Stopped {
+    fn stopped(&self, moved: usize, in_flight: usize) -> OperationError {
         let throttle = if self.throttle.is_some() { " and remove the throttle" } else { "" };
         let remedy = match self.session.frontend() {
             Frontend::CommandLine => format!(
@@ -159,17 +157,16 @@ impl Executor<'_> {
             ),
             Frontend::Console => "Start it again to resume, or choose Cancel all".to_owned(),
         };
-        let problem = OperationError::failed(format!(
+        OperationError::failed(format!(
             "interrupted: {moved} of {} moved, and {} in the \
              background. {remedy} to cancel the rest{throttle}",
             count(self.moves.len(), "partition"),
             count_as(in_flight, ["reassignment continues", "reassignments continue"]),
-        ));
-        Stopped { is_stopped: true, problem }
+        ))
     }
 
     /// A move that is no longer in progress may have been cancelled by someone else.
-    async fn verify(&self, refused: &[String]) -> Result<(), Stopped> {
+    async fn verify(&self, refused: &[String]) -> Result<(), OperationError> {
         let mut unmoved = refused.to_vec();
         if unmoved.is_empty() {
             unmoved = self.missed().await?;
@@ -182,7 +179,7 @@ impl Executor<'_> {
             Frontend::CommandLine => format!("run `{}`", self.resume_command),
             Frontend::Console => "start it again".to_owned(),
         };
-        Err(OperationError::failed(format!("{partitions} did not move: {names}; {remedy} to retry")).into())
+        Err(OperationError::failed(format!("{partitions} did not move: {names}; {remedy} to retry")))
     }
 
     /// The partitions whose replicas differ from the plan, after allowing time for the metadata to propagate.
@@ -199,12 +196,8 @@ impl Executor<'_> {
                     actual == known.to.iter().copied().collect()
                 })
             };
-            missed = self
-                .moves
-                .iter()
-                .filter(|known| !matches_plan(known))
-                .map(|known| name(&topic_partition(known)))
-                .collect();
+            missed =
+                self.moves.iter().filter(|known| !matches_plan(known)).map(|known| name(&known.partition())).collect();
             if missed.is_empty() {
                 break;
             }
@@ -215,7 +208,7 @@ impl Executor<'_> {
 
     async fn elect(&self, outcome: &mut Outcome) -> Result<(), OperationError> {
         let mut left: BTreeSet<TopicPartition> =
-            self.moves.iter().map(topic_partition).chain(self.elect.iter().cloned()).collect();
+            self.moves.iter().map(Move::partition).chain(self.elect.iter().cloned()).collect();
         let mut failed: Vec<(TopicPartition, Refused)> = Vec::new();
         for _ in 0..10 {
             if left.is_empty() {
@@ -244,19 +237,6 @@ impl Executor<'_> {
     }
 }
 
-/// Why the run ended early.
-struct Stopped {
-    /// The user interrupted it.
-    is_stopped: bool,
-    problem: OperationError,
-}
-
-impl From<OperationError> for Stopped {
-    fn from(problem: OperationError) -> Stopped {
-        Stopped { is_stopped: false, problem }
-    }
-}
-
 /// Retries an idempotent request while the broker is unreachable.
 async fn with_retries<T>(request: impl AsyncFn() -> Result<T, Error>) -> Result<T, Error> {
     let mut tries = 0;
@@ -276,10 +256,6 @@ fn as_move(((topic, index), moving): (&TopicPartition, &Reassignment)) -> Move {
     let from = target.iter().chain(&moving.removing).filter(|node| !moving.adding.contains(node));
     let (from, to) = (from.map(|node| node.0).collect(), target.iter().map(|node| node.0).collect());
     Move { topic: topic.to_string(), index: index.0, from, to, ..Move::default() }
-}
-
-fn topic_partition(known: &Move) -> TopicPartition {
-    (Text::from(known.topic.as_str()), PartitionIndex(known.index))
 }
 
 /// The progress bar. It counts bytes if there are any to copy, and otherwise partitions.

@@ -1,6 +1,6 @@
 //! Converts records to and from the JSON lines of `consume --json` and `produce --from-json`.
 
-use crate::error::nearest;
+use crate::error::suggestion;
 use crate::session::Frontend;
 use base64ct::{Base64, Base64Unpadded, Encoding};
 use serde_json::{Map, Value, json};
@@ -75,10 +75,7 @@ pub fn from_json(line: &[u8], mut record: ProducerRecord, frontend: Frontend) ->
         Value::Null => return Err(not_object("null")),
     };
     if let Some(other) = fields.keys().find(|name| !FIELDS.contains(&name.as_str())) {
-        let hint = match nearest(other, FIELDS.into_iter()) {
-            Some(suggestion) => format!("did you mean `{suggestion}`?"),
-            None => "expected key, value, headers, partition or timestamp.".to_owned(),
-        };
+        let hint = suggestion(other, FIELDS.into_iter(), "expected key, value, headers, partition or timestamp.");
         return Err(format!("unknown field `{other}`: {hint}{as_line}"));
     }
     for name in ["key", "value"] {

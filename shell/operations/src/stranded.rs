@@ -7,7 +7,7 @@ use crate::session::AdminSession;
 use crate::text::{name, some};
 use std::collections::BTreeMap;
 use std::time::Duration;
-use vltava_client::{Error, ErrorCode, NodeId, PartitionIndex, Refused, Text, TopicPartition};
+use vltava_client::{Error, ErrorCode, NodeId, Refused, TopicPartition};
 
 const POLL: Duration = Duration::from_millis(500);
 const POLLS_MAX: u32 = 120;
@@ -61,10 +61,7 @@ pub async fn give_up(
     gone: NodeId,
     moves: &[Move],
 ) -> Result<(), OperationError> {
-    let target = |it: &Move| {
-        ((Text::from(it.topic.as_str()), PartitionIndex(it.index)), Some(it.to.iter().copied().map(NodeId).collect()))
-    };
-    let mut targets: BTreeMap<TopicPartition, Option<Vec<NodeId>>> = moves.iter().map(target).collect();
+    let mut targets: BTreeMap<TopicPartition, Option<Vec<NodeId>>> = moves.iter().map(Move::target).collect();
     let mut left: Vec<TopicPartition> = targets.keys().cloned().collect();
     targets.retain(|partition, _| !snapshot.moving.contains_key(partition));
     let mut refused = session.request("moving replicas", session.client().reassign(targets)).await?;

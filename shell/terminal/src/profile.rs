@@ -1,6 +1,6 @@
 //! Stores profiles: one file of client properties for each named cluster, in the user's configuration directory.
 
-use crate::error::{CliError, nearest};
+use crate::error::{CliError, suggestion};
 use clap::ValueEnum;
 use std::fs::{self, DirBuilder, OpenOptions};
 use std::io::{self, ErrorKind, Write};
@@ -172,8 +172,7 @@ impl Store {
     /// A usage error, because scripts take the exit code for "missing" to be about their topic or key.
     fn missing(&self, name: &str) -> CliError {
         let names = self.names().unwrap_or_default();
-        let similar = nearest(name, names.iter().map(String::as_str));
-        let hint = similar.map_or("see `vltava profile list`".to_owned(), |name| format!("did you mean `{name}`?"));
+        let hint = suggestion(name, names.iter().map(String::as_str), "see `vltava profile list`");
         CliError::usage(format!("profile `{name}` does not exist: {hint}"))
     }
 }

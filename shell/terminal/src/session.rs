@@ -1,6 +1,6 @@
 //! The context of commands that connect to a cluster: common options, runtime, admin client and output format.
 
-use crate::error::{CliError, Kind, nearest};
+use crate::error::{CliError, Kind, suggestion};
 use crate::output::{print, some};
 use crate::profile::Access;
 use crate::progress::{self, Unit};
@@ -274,13 +274,11 @@ impl Session {
             return Err(self.context(format!("describing topic `{name}`"))(failed));
         }
         let overview = self.client.overview().await.map_err(self.context("listing topics"))?;
-        let hint = match nearest(name, overview.topics.iter().map(|topic| topic.name.as_str())) {
-            Some(suggestion) => format!("did you mean `{suggestion}`?"),
-            None if operations::names::is_internal(name) => {
-                "it is created on first use; see `vltava topic list --internal`".to_owned()
-            }
-            None => format!("see `vltava topic list`, or run `vltava topic create {name}`"),
+        let advice = match operations::names::is_internal(name) {
+            true => "it is created on first use; see `vltava topic list --internal`",
+            false => &format!("see `vltava topic list`, or run `vltava topic create {name}`"),
         };
+        let hint = suggestion(name, overview.topics.iter().map(|topic| topic.name.as_str()), advice);
         Err(CliError::missing(format!("topic `{name}` does not exist: {hint}")))
     }
 

@@ -2,7 +2,7 @@
 
 use clap::Args;
 use serde_json::{Value, json};
-use terminal::error::{CliError, nearest};
+use terminal::error::{CliError, suggestion};
 use terminal::session::{DryRun, Session, pair};
 use terminal::table::Table;
 use vltava_client::{Config as Setting, ConfigChange, ConfigSource, Resource, Text};
@@ -278,8 +278,6 @@ pub async fn alter_settings(
 }
 
 fn no_setting(kind: &str, name: &str, known: &[Setting]) -> CliError {
-    let suggestion = nearest(name, known.iter().map(|config| config.name.as_str()));
-    let hint = suggestion
-        .map_or("see `vltava config describe --all`".to_owned(), |suggestion| format!("did you mean `{suggestion}`?"));
+    let hint = suggestion(name, known.iter().map(|config| config.name.as_str()), "see `vltava config describe --all`");
     CliError::missing(format!("unknown {kind} setting `{name}`: {hint}"))
 }

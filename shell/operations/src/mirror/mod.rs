@@ -20,7 +20,7 @@ pub use promotion::{plan_failover, plan_promotion, promote, redeliveries};
 pub use summary::{Summary, is_read_only};
 pub use verify::verify;
 
-use crate::error::{OperationError, nearest};
+use crate::error::{OperationError, suggestion};
 use crate::session::AdminSession;
 use ::mirror::requests::{Action, Alter, Change, Query};
 use ::mirror::status::TopicStatus;
@@ -75,8 +75,7 @@ pub async fn describe(session: &dyn AdminSession, link: &str) -> Result<LinkStat
         return Ok(status);
     }
     let known = outlines(session.client()).await;
-    let hint = nearest(link, known.iter().map(|it| it.name.as_str()))
-        .map_or("see `vltava mirror list`".to_owned(), |name| format!("did you mean `{name}`?"));
+    let hint = suggestion(link, known.iter().map(|it| it.name.as_str()), "see `vltava mirror list`");
     Err(OperationError::missing(format!("mirror link `{link}` does not exist: {hint}")))
 }
 

@@ -14,7 +14,7 @@ pub use resize::resize;
 
 use metadata::balancer::Load;
 use std::collections::{BTreeMap, BTreeSet};
-use vltava_client::Text;
+use vltava_client::{NodeId, PartitionIndex, Text, TopicPartition};
 
 /// A broker id.
 pub type Id = i32;
@@ -70,6 +70,15 @@ pub struct Move {
 }
 
 impl Move {
+    pub(crate) fn partition(&self) -> TopicPartition {
+        (Text::from(self.topic.as_str()), PartitionIndex(self.index))
+    }
+
+    /// The entry of a reassignment request.
+    pub(crate) fn target(&self) -> (TopicPartition, Option<Vec<NodeId>>) {
+        (self.partition(), Some(self.to.iter().copied().map(NodeId).collect()))
+    }
+
     /// The brokers that have to copy the partition.
     pub fn adding(&self) -> impl Iterator<Item = Id> {
         self.to.iter().copied().filter(|id| !self.from.contains(id))

@@ -10,7 +10,7 @@ use crate::plan::Move;
 use crate::session::AdminSession;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
-use vltava_client::{ConfigChange, NodeId, PartitionIndex, Resource, Text, TopicPartition};
+use vltava_client::{ConfigChange, NodeId, Resource, Text, TopicPartition};
 
 pub const RATES: [&str; 2] = ["leader.replication.throttled.rate", "follower.replication.throttled.rate"];
 pub const LEADERS: &str = "leader.replication.throttled.replicas";
@@ -63,7 +63,7 @@ pub fn rate(text: &str) -> Result<Rate, String> {
 pub fn copies(moves: &[Move]) -> Copies {
     let copy = |it: &Move| {
         let sides = [it.from.iter().copied().map(NodeId).collect(), it.adding().map(NodeId).collect()];
-        ((Text::from(it.topic.as_str()), PartitionIndex(it.index)), sides)
+        (it.partition(), sides)
     };
     moves.iter().filter(|it| it.adding().next().is_some()).map(copy).collect()
 }

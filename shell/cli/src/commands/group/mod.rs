@@ -18,7 +18,7 @@ use operations::session::AdminSession;
 use progress::Progress;
 use serde_json::json;
 use std::collections::{BTreeMap, BTreeSet};
-use terminal::error::{CliError, nearest};
+use terminal::error::{CliError, suggestion};
 use terminal::output::{name, some};
 use terminal::selectors::{PartitionSelector, selected_partitions};
 use terminal::session::{DryRun, Session};
@@ -338,9 +338,6 @@ async fn missing(session: &Session, group: &str) -> Result<CliError, CliError> {
     if let Some(other) = groups.iter().find(|other| other.id == group) {
         return Ok(wrong_type(group, type_name(other)));
     }
-    let hint = match nearest(group, groups.iter().map(|known| known.id.as_str())) {
-        Some(suggestion) => format!("did you mean `{suggestion}`?"),
-        None => "see `vltava group list`".to_owned(),
-    };
+    let hint = suggestion(group, groups.iter().map(|known| known.id.as_str()), "see `vltava group list`");
     Ok(CliError::missing(format!("group `{group}` does not exist: {hint}")))
 }
