@@ -21,7 +21,7 @@ const SHOWN_MAX: usize = 20;
 pub struct ReassignOptions {
     /// Only show the plan
     #[arg(long)]
-    dry_run: bool,
+    pub dry_run: bool,
     /// The replication throttle for each broker, such as 50MB/s
     ///
     /// Nothing moves if it cannot be set. It replaces a broker's own rates until the command ends, also after Ctrl-C.
@@ -29,12 +29,6 @@ pub struct ReassignOptions {
     /// a list other than `*` keeps the moving replicas.
     #[arg(long, value_name = "RATE", value_parser = rate)]
     throttle: Option<Rate>,
-}
-
-impl ReassignOptions {
-    pub fn is_dry_run(&self) -> bool {
-        self.dry_run
-    }
 }
 
 /// Prints the plan and, unless this is a dry run, executes it.

@@ -137,8 +137,7 @@ impl Takeover {
         print(self.json, || report.json(&found), || self.text(&report, &found))?;
         match report.blockers.len() {
             0 => Ok(()),
-            1 => Err(CliError::failed("1 problem must be fixed first")),
-            count => Err(CliError::failed(format!("{count} problems must be fixed first"))),
+            blockers => Err(CliError::failed(format!("{} must be fixed first", count(blockers, "problem")))),
         }
     }
 

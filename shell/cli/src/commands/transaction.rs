@@ -2,10 +2,10 @@
 
 use clap::Args;
 use operations::names::OPEN_TRANSACTION_STATES as OPEN;
-use serde_json::{Value, json};
+use serde_json::json;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{SystemTime, UNIX_EPOCH};
-use terminal::error::{CliError, nearest};
+use terminal::error::{CliError, suggestion};
 use terminal::output::{name, some};
 use terminal::selectors::{PartitionSelector, selected_partitions, span};
 use terminal::session::{DryRun, Session};
@@ -73,12 +73,6 @@ struct FindHanging {
     longer_than: i64,
 }
 
-/// A transaction that is open in a partition but unknown to its coordinator.
-pub struct Hanging {
-    pub topic_partition: TopicPartition,
-    pub producer: ActiveProducer,
-}
-
 pub fn age_ms(since: Timestamp) -> i64 {
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_millis();
     i64::try_from(now).unwrap_or(i64::MAX).saturating_sub(since.0).max(0)
@@ -102,20 +96,21 @@ fn partition_names(partitions: &[TopicPartition]) -> Vec<String> {
 }
 
 /// Describes a transactional id. None if it is unknown, for example because it expired after it was listed.
-async fn known(session: &Session, id: &str) -> Result<Option<TransactionState>, CliError> {
+pub async fn known(session: &Session, id: &str) -> Result<Option<TransactionState>, CliError> {
     match session.client.transaction(id).await {
         Err(error) if error.code() == Some(ErrorCode::TRANSACTIONAL_ID_NOT_FOUND) => Ok(None),
         done => Ok(Some(done.map_err(session.context(format!("describing transactional id `{id}`")))?)),
     }
 }
 
-async fn missing(session: &Session, id: &str) -> Result<CliError, CliError> {
+/// As `known`. The error for an unknown id suggests a similar one.
+async fn existing(session: &Session, id: &str) -> Result<TransactionState, CliError> {
+    if let Some(known) = known(session, id).await? {
+        return Ok(known);
+    }
     let listed = session.request("listing transactions", session.client.transactions(Vec::new(), None)).await?;
-    let hint = match nearest(id, listed.iter().map(|listed| listed.id.as_str())) {
-        Some(suggestion) => format!("did you mean `{suggestion}`?"),
-        None => "see `vltava transaction list --all`".to_owned(),
-    };
-    Ok(CliError::missing(format!("transactional id `{id}` does not exist: {hint}")))
+    let hint = suggestion(id, listed.iter().map(|listed| listed.id.as_str()), "see `vltava transaction list --all`");
+    Err(CliError::missing(format!("transactional id `{id}` does not exist: {hint}")))
 }
 
 impl List {
@@ -142,7 +137,7 @@ impl List {
 impl Describe {
     async fn run(&self, session: &Session) -> Result<(), CliError> {
         for (index, id) in self.ids.iter().enumerate() {
-            let Some(known) = known(session, id).await? else { return Err(missing(session, id).await?) };
+            let known = existing(session, id).await?;
             let age = known.started_at.filter(|_| OPEN.contains(&known.state.as_str())).map(age_ms);
             let json = || {
                 json!({
@@ -183,7 +178,7 @@ impl Abort {
         }
         let id = self.id.as_deref().unwrap_or_default();
         // Fencing an unknown id would create it.
-        let Some(known) = known(session, id).await? else { return Err(missing(session, id).await?) };
+        let known = existing(session, id).await?;
         if !OPEN.contains(&known.state.as_str()) {
             let json = json!({ "transactional_id": id, "aborted": false });
             return session.print(|| json, || format!("{id} has no open transaction\n"));
@@ -200,24 +195,20 @@ impl Abort {
         let [partition] = &scope.selected_partitions(session).await?[..] else {
             return Err(CliError::usage("--partition must select exactly one partition: TOPIC:PARTITION".to_owned()));
         };
-        let producers = producers(session, vec![partition.clone()]).await?;
+        let (producers, partition_name) = (producers(session, vec![partition.clone()]).await?, name(partition));
         let found = producers.into_iter().map(|(_, producer)| producer);
         let found = found.filter(|producer| producer.transaction_start.is_some()).find(|producer| producer.id == id);
         let Some(producer) = found else {
-            let partition_name = name(partition);
             return Err(CliError::missing(format!("producer {id} has no transaction open in {partition_name}")));
         };
+        let what = format!("the transaction of producer {id} in {partition_name}");
         if !self.mode.dry_run {
-            let doing = format!("aborting the transaction of producer {id} in {}", name(partition));
-            session.request(doing, session.client.abort_transaction(partition.clone(), &producer)).await?;
+            session
+                .request(format!("aborting {what}"), session.client.abort_transaction(partition.clone(), &producer))
+                .await?;
         }
-        let what = format!("the transaction of producer {id} in {}", name(partition));
-        session.report_change(
-            self.mode,
-            ["abort", "aborted"],
-            &what,
-            json!({ "producer_id": id, "partition": name(partition) }),
-        )
+        let json = json!({ "producer_id": id, "partition": partition_name });
+        session.report_change(self.mode, ["abort", "aborted"], &what, json)
     }
 }
 
@@ -231,23 +222,14 @@ impl FindHanging {
         let mut table = Table::new(
             "partition, >producer_id=PRODUCER, >producer_epoch=EPOCH, >first_offset=BEGINS_AT, -age_ms, +LAST WRITE",
         );
-        let hanging = find_hanging(session, partitions, self.longer_than).await?;
-        for Hanging { topic_partition, producer } in &hanging {
+        let hanging = hanging_among(session, producers(session, partitions).await?, self.longer_than).await?;
+        for (partition, producer) in &hanging {
             let age = age_ms(producer.last_timestamp);
             let begin = producer.transaction_start.map(|offset| offset.0);
-            let cells: [Value; 6] = [
-                name(topic_partition).into(),
-                producer.id.into(),
-                producer.epoch.into(),
-                begin.into(),
-                age.into(),
-                format_duration(age).into(),
-            ];
-            table.row(json!(cells));
+            table.row(json!([name(partition), producer.id, producer.epoch, begin, age, format_duration(age)]));
         }
         session.show(&table, "no hanging transactions found")?;
-        if let (Some(Hanging { topic_partition, producer }), false) = (hanging.first(), session.connection.json) {
-            let (topic, partition) = topic_partition;
+        if let Some(((topic, partition), producer)) = hanging.first().filter(|_| !session.connection.json) {
             let how = format!("vltava transaction abort --partition {topic}:{partition} --producer {}", producer.id);
             terminal::output::write_out(format!("\nto abort the first one, run `{how}`\n"))?;
         }
@@ -280,22 +262,13 @@ pub async fn producers(
     Ok(found)
 }
 
-/// The transactions in these partitions whose producer has been idle for `older_than_ms`, and that no coordinator
-/// tracks there.
-pub async fn find_hanging(
-    session: &Session,
-    partitions: Vec<TopicPartition>,
-    older_than_ms: i64,
-) -> Result<Vec<Hanging>, CliError> {
-    hanging_among(session, producers(session, partitions).await?, older_than_ms).await
-}
-
-/// As `find_hanging`, given the partitions' producer states.
+/// The transactions of these producers that have been idle for `older_than_ms`, and that no coordinator tracks in that
+/// partition.
 pub async fn hanging_among(
     session: &Session,
     mut open: Vec<(TopicPartition, ActiveProducer)>,
     older_than_ms: i64,
-) -> Result<Vec<Hanging>, CliError> {
+) -> Result<Vec<(TopicPartition, ActiveProducer)>, CliError> {
     open.retain(|(_, producer)| {
         producer.transaction_start.is_some() && age_ms(producer.last_timestamp) >= older_than_ms
     });
@@ -318,7 +291,7 @@ pub async fn hanging_among(
     open.retain(|(topic_partition, producer)| {
         !ended_later.get(&producer.id).is_some_and(|tracked| tracked.contains(topic_partition))
     });
-    Ok(open.into_iter().map(|(topic_partition, producer)| Hanging { topic_partition, producer }).collect())
+    Ok(open)
 }
 
 #[cfg(test)]

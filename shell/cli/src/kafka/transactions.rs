@@ -2,15 +2,15 @@
 //!
 //! Unlike in Kafka's tool, `abort` refuses a producer that has no open transaction in the partition.
 
-use crate::commands::transaction::{Hanging, age_ms, hanging_among, producers};
+use crate::commands::transaction::{age_ms, hanging_among, known, producers};
 use terminal::error::{CliError, all_done};
 use terminal::kafka::arguments::Rule::*;
 use terminal::kafka::arguments::{Arguments, Syntax, Tool, whole_match};
 use terminal::kafka::connection::admin;
-use terminal::kafka::output::tabbed;
-use terminal::output::write_out;
+use terminal::kafka::output::{joined, tabbed};
+use terminal::output::{name, write_out};
 use terminal::session::Session;
-use vltava_client::{ActiveProducer, ErrorCode, NodeId, PartitionIndex, Text, TopicPartition};
+use vltava_client::{ActiveProducer, NodeId, PartitionIndex, Text, TopicPartition};
 
 pub const TOOL: Tool = Tool {
     name: "kafka-transactions",
@@ -70,23 +70,19 @@ async fn list(given: &Arguments, session: &Session) -> Result<(), CliError> {
 
 async fn describe(given: &Arguments, session: &Session) -> Result<(), CliError> {
     let id = given.need("transactional-id")?;
-    let known = match session.client.transaction(id).await {
-        Err(error) if error.code() == Some(ErrorCode::TRANSACTIONAL_ID_NOT_FOUND) => {
-            return Err(CliError::missing(format!("transactional id `{id}` does not exist")));
-        }
-        done => done.map_err(session.context(format!("describing transactional id `{id}`")))?,
-    };
+    let missing = || CliError::missing(format!("transactional id `{id}` does not exist"));
+    let state = known(session, id).await?.ok_or_else(missing)?;
     let or_none = |number: Option<i64>| number.map_or("None".to_owned(), |number| number.to_string());
     let row = vec![
         coordinator(session, id).await?.to_string(),
         id.to_owned(),
-        known.producer_id.to_string(),
-        known.producer_epoch.to_string(),
-        known.state,
-        known.timeout_ms.to_string(),
-        or_none(known.started_at.map(|at| at.0)),
-        or_none(known.started_at.map(age_ms)),
-        known.partitions.iter().map(|(topic, index)| format!("{topic}-{index}")).collect::<Vec<_>>().join(","),
+        state.producer_id.to_string(),
+        state.producer_epoch.to_string(),
+        state.state,
+        state.timeout_ms.to_string(),
+        or_none(state.started_at.map(|at| at.0)),
+        or_none(state.started_at.map(age_ms)),
+        joined(state.partitions.iter().map(name), ","),
     ];
     let titles = "CoordinatorId TransactionalId ProducerId ProducerEpoch TransactionState TransactionTimeoutMs \
                   CurrentTransactionStartTimeMs TransactionDurationMs TopicPartitions";
@@ -141,7 +137,7 @@ async fn abort(given: &Arguments, session: &Session) -> Result<(), CliError> {
     let found =
         producers(session, vec![partition.clone()]).await?.into_iter().map(|(_, producer)| producer).find(is_selected);
     let Some(mut producer) = found else {
-        let place = format!("{}-{}", partition.0, partition.1);
+        let place = name(&partition);
         return Err(CliError::missing(format!(
             "Could not find any open transactions of that kind on partition {place}"
         )));
@@ -153,16 +149,15 @@ async fn abort(given: &Arguments, session: &Session) -> Result<(), CliError> {
 
 async fn find(given: &Arguments, session: &Session) -> Result<(), CliError> {
     let broker = given.number::<i32>("broker-id")?.map(NodeId);
-    let topic = given.one("topic");
-    let topics = match topic {
-        Some(name) => vec![session.topic(name).await?],
+    let topics = match given.one("topic") {
+        Some(topic) => vec![session.topic(topic).await?],
         None => session.request("listing topics", session.client.overview()).await?.topics,
     };
     let mut partitions = Vec::new();
-    for known in &topics {
+    for topic in &topics {
         let held =
-            known.partitions.iter().filter(|one| broker.map_or(one.leader.is_some(), |id| one.replicas.contains(&id)));
-        partitions.extend(held.map(|one| (known.name.clone(), one.index)));
+            topic.partitions.iter().filter(|one| broker.map_or(one.leader.is_some(), |id| one.replicas.contains(&id)));
+        partitions.extend(held.map(|one| (topic.name.clone(), one.index)));
     }
     if given.has("partition") {
         partitions = vec![topic_partition(given)?];
@@ -170,10 +165,10 @@ async fn find(given: &Arguments, session: &Session) -> Result<(), CliError> {
     let minutes = given.number::<i64>("max-transaction-timeout")?.unwrap_or(15);
     let states = producer_states(given, session, partitions).await?;
     let hanging = hanging_among(session, states, minutes.saturating_mul(60_000)).await?;
-    let row = |Hanging { topic_partition, producer }: Hanging| {
+    let row = |((topic, index), producer): (TopicPartition, ActiveProducer)| {
         vec![
-            topic_partition.0.to_string(),
-            topic_partition.1.to_string(),
+            topic.to_string(),
+            index.to_string(),
             producer.id.to_string(),
             producer.epoch.to_string(),
             producer.coordinator_epoch.to_string(),

@@ -309,7 +309,7 @@ fn topics(inventory: &Inventory) -> Vec<Finding> {
 /// The topics with a partition whose replication factor and `min.insync.replicas` pass the test.
 fn topics_where(inventory: &Inventory, test: fn(usize, usize) -> bool) -> Option<String> {
     let partitions = inventory.partitions().filter(|(_, partition, min_isr)| test(partition.replicas.len(), *min_isr));
-    listed(partitions.map(|(name, ..)| name.0).collect::<BTreeSet<_>>())
+    listed(partitions.map(|(topic, ..)| topic).collect::<BTreeSet<_>>())
 }
 
 fn old_format(subject: String) -> Finding {

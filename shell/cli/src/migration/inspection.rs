@@ -5,9 +5,9 @@
 //! DescribeLogDirs, and Kafka's settings are checked by the rules of a Vltava startup.
 
 use super::{BrokerState, Inventory, MIN_ISR, Node, Quorum, Report, Settings, Topic, VLTAVA_VERSION, ZooKeeperUse};
-use mirror::Phase;
 use mirror::requests::Query;
-use mirror::status::{LinkStatus, TopicStatus};
+use mirror::status::LinkStatus;
+use operations::mirror::is_read_only;
 use server::inspect::compatibility::METADATA_VERSION;
 use server::inspect::{KafkaRejection, ResourceKind, Source, behavior_changing};
 use std::collections::{BTreeMap, BTreeSet};
@@ -79,7 +79,6 @@ async fn mirrors(client: &Client, nodes: &BTreeMap<NodeId, Node>) -> Result<Vec<
         Err(Error::Unsupported) => Vec::new(),
         links => links.map_err(|error| error.to_string())?,
     };
-    let is_read_only = |it: &TopicStatus| it.partitions > 0 && Phase::named(&it.phase).is_none_or(Phase::is_read_only);
     Ok(links.into_iter().flat_map(|link| link.topics).filter(is_read_only).map(|topic| topic.name).collect())
 }
 

@@ -127,16 +127,13 @@ impl Inventory {
         brokers.filter_map(|(id, report)| Some((id, number(report.settings.as_ref().ok()?, MIN_ISR).unwrap_or(1))))
     }
 
-    /// Each partition with its name and the replicas that must stay in sync, on whichever broker leads it.
-    fn partitions(&self) -> impl Iterator<Item = (PartitionName<'_>, &Partition, usize)> {
+    /// Each partition with its topic and the replicas that must stay in sync, on whichever broker leads it.
+    fn partitions(&self) -> impl Iterator<Item = (&str, &Partition, usize)> {
         let default = self.broker_min_isr().map(|(_, min_isr)| min_isr).max().unwrap_or(1);
         self.topics.iter().flat_map(move |topic| {
             // An unreadable override may be lower than the default.
             let min_isr = topic.settings.as_ref().map_or(1, |settings| number(settings, MIN_ISR).unwrap_or(default));
-            topic
-                .partitions
-                .iter()
-                .map(move |partition| (PartitionName(&topic.name, partition.index.0), partition, min_isr.max(1)))
+            topic.partitions.iter().map(move |partition| (topic.name.as_str(), partition, min_isr.max(1)))
         })
     }
 
@@ -160,15 +157,6 @@ impl Report {
             return Software::Vltava;
         }
         Software::Kafka(KafkaRelease::supporting(feature_max(METADATA_VERSION).unwrap_or(0)))
-    }
-}
-
-#[derive(Clone, Copy, Debug)]
-struct PartitionName<'a>(&'a str, i32);
-
-impl std::fmt::Display for PartitionName<'_> {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, "{}-{}", self.0, self.1)
     }
 }
 

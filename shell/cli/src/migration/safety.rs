@@ -79,7 +79,8 @@ impl Assessment {
     /// As in `migrate check`, the downtime of partitions with one replica is only a warning.
     fn add_downtime(&mut self, inventory: &Inventory, reason: &Reason) {
         let own = || inventory.partitions().filter(|(_, partition, _)| partition.replicas.contains(&reason.node));
-        let single = listed(own().filter(|(_, partition, _)| partition.replicas.len() == 1).map(|(name, ..)| name));
+        let single = own().filter(|(_, partition, _)| partition.replicas.len() == 1);
+        let single = listed(single.map(|(topic, partition, _)| format!("{topic}-{}", partition.index)));
         if single.is_none() || own().any(|(_, partition, min_isr)| (2..=min_isr).contains(&partition.replicas.len())) {
             self.add(Verdict::Unsafe, reason.message.clone());
         }

@@ -5,6 +5,7 @@
 
 use super::csv::{CsvOptions, JsonLines};
 use memchr::memmem::FinderRev;
+use std::collections::VecDeque;
 use std::fs::File;
 use std::io::{Cursor, ErrorKind, IsTerminal, Read, Seek};
 use std::os::fd::AsFd;
@@ -180,20 +181,11 @@ impl BlockReader {
 }
 
 /// The text of a file in UTF-8 and without its byte-order mark, and whether it was in another encoding.
-fn plain_text(mut input: File) -> std::io::Result<(Box<dyn Read + Send>, bool)> {
-    let mut head = [0; 3];
-    let mut filled = 0;
-    while filled < head.len() {
-        match input.read(&mut head[filled..]) {
-            Ok(0) => break,
-            Ok(count) => filled += count,
-            Err(error) if error.kind() == ErrorKind::Interrupted => {}
-            Err(error) => return Err(error),
-        }
-    }
-    let head = &head[..filled];
+fn plain_text(input: File) -> std::io::Result<(Box<dyn Read + Send>, bool)> {
+    let mut head = Vec::new();
+    (&input).take(3).read_to_end(&mut head)?;
     let from = |place: usize| Cursor::new(head[place..].to_vec()).chain(input);
-    Ok(match head {
+    Ok(match head[..] {
         [0xef, 0xbb, 0xbf] => (Box::new(from(3)), false),
         [0xff, 0xfe, ..] => (Box::new(Utf16::new(from(2), u16::from_le_bytes)), true),
         [0xfe, 0xff, ..] => (Box::new(Utf16::new(from(2), u16::from_be_bytes)), true),
@@ -233,14 +225,13 @@ struct Utf16<R> {
     unit: fn([u8; 2]) -> u16,
     /// The bytes of an incomplete character.
     begun: Vec<u8>,
-    /// The decoded UTF-8, and how much of it has been read.
-    text: Vec<u8>,
-    read: usize,
+    /// The decoded UTF-8 that has not been read.
+    text: VecDeque<u8>,
 }
 
 impl<R: Read> Utf16<R> {
     fn new(input: R, unit: fn([u8; 2]) -> u16) -> Utf16<R> {
-        Utf16 { input, unit, begun: Vec::new(), text: Vec::new(), read: 0 }
+        Utf16 { input, unit, begun: Vec::new(), text: VecDeque::new() }
     }
 
     /// Decodes the complete characters and, at the end of the input, also an unpaired surrogate.
@@ -252,19 +243,14 @@ impl<R: Read> Utf16<R> {
             units.pop();
             begun.splice(..0, pairs.last().copied().into_iter().flatten());
         }
-        self.text.clear();
-        self.read = 0;
-        for letter in char::decode_utf16(units) {
-            let letter = letter.unwrap_or(char::REPLACEMENT_CHARACTER);
-            self.text.extend_from_slice(letter.encode_utf8(&mut [0; 4]).as_bytes());
-        }
+        self.text = String::from_utf16_lossy(&units).into_bytes().into();
         self.begun = begun;
     }
 }
 
 impl<R: Read> Read for Utf16<R> {
     fn read(&mut self, out: &mut [u8]) -> std::io::Result<usize> {
-        while self.read == self.text.len() {
+        while self.text.is_empty() {
             let mut bytes = [0; 16 << 10];
             let count = self.input.read(&mut bytes)?;
             self.begun.extend_from_slice(&bytes[..count]);
@@ -273,10 +259,7 @@ impl<R: Read> Read for Utf16<R> {
                 return Ok(0);
             }
         }
-        let count = out.len().min(self.text.len() - self.read);
-        out[..count].copy_from_slice(&self.text[self.read..self.read + count]);
-        self.read += count;
-        Ok(count)
+        self.text.read(out)
     }
 }
 

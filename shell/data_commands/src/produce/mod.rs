@@ -268,7 +268,7 @@ impl Produce {
         } else {
             "stored"
         };
-        let (records, resume) = (record_count(report.records), report.resume());
+        let (records, resume) = (count(grouped(report.records), "record"), report.resume());
         let mut text = match (report.records, report.gap) {
             (0, _) => format!("no records {verb}"),
             (_, Some((line, behind))) if behind > 0 => {
@@ -325,10 +325,6 @@ pub(crate) fn check_none_lost(producer: &Producer, topic: &str) -> Result<(), Cl
         "records for topic `{topic}` may be lost: a connection ended before the broker had confirmed reading them, and \
          acks=0 does not resend; check the topic, or send them again with acks=all"
     )))
-}
-
-fn record_count(records: u64) -> String {
-    format!("{} {}", grouped(records), if records == 1 { "record" } else { "records" })
 }
 
 /// The command line without `--from-line`.

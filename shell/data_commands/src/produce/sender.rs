@@ -14,10 +14,8 @@ const IN_FLIGHT_MAX: usize = 100_000;
 
 /// Why sending stopped early.
 pub enum Failure {
-    /// A line could not be parsed.
-    Line { number: u64, problem: String },
-    /// A line could not be encoded with its schema.
-    Encode { number: u64, problem: CliError },
+    /// A line could not be parsed, or encoded with its schema.
+    Line { number: u64, problem: CliError },
     /// Reading the input failed.
     Read(std::io::Error),
     /// A record was not delivered.
@@ -197,12 +195,11 @@ impl LineSender {
 
     async fn send(&mut self, line: Bytes, number: u64, step: u64) -> Result<(), Failure> {
         let record = match &self.encoder {
-            None => self.parser.record(line).map_err(|problem| Failure::Line { number, problem })?,
+            None => self.parser.record(line).map_err(CliError::usage),
             // Boxed, to keep the future of each plain record small.
-            Some(encoder) => Box::pin(encoder.record(&self.parser, line))
-                .await
-                .map_err(|problem| Failure::Encode { number, problem })?,
+            Some(encoder) => Box::pin(encoder.record(&self.parser, line)).await,
         };
+        let record = record.map_err(|problem| Failure::Line { number, problem })?;
         self.oldest = self.oldest.into_iter().chain(record.timestamp).min();
         let size = |part: &Option<Bytes>| part.as_ref().map_or(0, |bytes| bytes.len() as u64);
         let bytes = size(&record.key) + size(&record.value);
@@ -251,19 +248,17 @@ impl Failure {
 
     /// The error to show to the user.
     pub fn problem(self, doing: impl FnOnce(Error) -> CliError, next_line: u64) -> CliError {
+        let at = |number: u64, problem: CliError| CliError {
+            message: format!("line {number}: {}", problem.message),
+            ..problem
+        };
         match self {
-            Failure::Line { number, problem } => CliError::usage(format!("line {number}: {problem}")),
-            Failure::Encode { number, problem } => {
-                CliError { message: format!("line {number}: {}", problem.message), ..problem }
-            }
+            Failure::Line { number, problem } => at(number, problem),
             Failure::Read(error) if error.kind() == std::io::ErrorKind::InvalidData => {
                 CliError::usage(format!("line {next_line}: {error}"))
             }
             Failure::Read(error) => CliError::failed(format!("line {next_line}: {error}")),
-            Failure::Send { number, error } => {
-                let problem = doing(error);
-                CliError { message: format!("line {number}: {}", problem.message), ..problem }
-            }
+            Failure::Send { number, error } => at(number, doing(error)),
             Failure::Stopped => CliError::failed("interrupted before all records were acknowledged"),
         }
     }

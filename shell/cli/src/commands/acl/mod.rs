@@ -60,6 +60,16 @@ struct Operations {
     host: Option<Text>,
 }
 
+#[derive(Debug, Args)]
+struct Change {
+    /// A user name, or a principal such as User:alice
+    user: String,
+    #[command(flatten)]
+    operations: Operations,
+    #[command(flatten)]
+    mode: DryRun,
+}
+
 /// List all ACLs, or those of one user.
 #[derive(Debug, Args)]
 struct List {
@@ -79,34 +89,22 @@ Examples:
   vltava acl allow operator --everything --host 10.0.0.7"
 )]
 struct Allow {
-    /// A user name, or a principal such as User:alice
-    user: String,
     #[command(flatten)]
-    operations: Operations,
-    #[command(flatten)]
-    mode: DryRun,
+    change: Change,
 }
 
 /// Add ACLs that deny operations; they override those that allow.
 #[derive(Debug, Args)]
 struct Deny {
-    /// A user name, or a principal such as User:alice
-    user: String,
     #[command(flatten)]
-    operations: Operations,
-    #[command(flatten)]
-    mode: DryRun,
+    change: Change,
 }
 
 /// Remove a user's allow and deny ACLs: all, or the selected ones.
 #[derive(Debug, Args)]
 struct Remove {
-    /// A user name, or a principal such as User:alice
-    user: String,
     #[command(flatten)]
-    operations: Operations,
-    #[command(flatten)]
-    mode: DryRun,
+    change: Change,
 }
 
 impl Operations {
@@ -204,13 +202,8 @@ fn report(session: &Session, mode: DryRun, [verb, done]: [&str; 2], rules: &[Rul
     session.print(json, || format!("{head} {}\n{table}", count(rules.len(), "ACL")))
 }
 
-async fn add(
-    session: &Session,
-    user: &str,
-    operations: &Operations,
-    permission: AclPermission,
-    mode: DryRun,
-) -> Result<(), CliError> {
+async fn add(session: &Session, change: &Change, permission: AclPermission) -> Result<(), CliError> {
+    let Change { user, operations, mode } = change;
     let rules = Vec::from_iter(operations.rules(user, permission));
     if rules.is_empty() {
         return Err(no_operation_error());
@@ -221,27 +214,28 @@ async fn add(
     } else {
         session.request("creating ACLs", session.client.create_acls(rules.clone())).await?;
     }
-    report(session, mode, ["add", "added"], &rules)
+    report(session, *mode, ["add", "added"], &rules)
 }
 
 impl Allow {
     async fn run(&self, session: &Session) -> Result<(), CliError> {
-        add(session, &self.user, &self.operations, AclPermission::Allow, self.mode).await
+        add(session, &self.change, AclPermission::Allow).await
     }
 }
 
 impl Deny {
     async fn run(&self, session: &Session) -> Result<(), CliError> {
-        add(session, &self.user, &self.operations, AclPermission::Deny, self.mode).await
+        add(session, &self.change, AclPermission::Deny).await
     }
 }
 
 impl Remove {
     async fn run(&self, session: &Session) -> Result<(), CliError> {
-        let selected = self.operations.rules(&self.user, AclPermission::Allow);
-        let host = self.operations.host.clone();
+        let Change { user, operations, mode } = &self.change;
+        let selected = operations.rules(user, AclPermission::Allow);
+        let host = operations.host.clone();
         let filters: Vec<AclFilter> = match selected.is_empty() {
-            true => vec![AclFilter { host, ..of_user(&self.user) }],
+            true => vec![AclFilter { host, ..of_user(user) }],
             // Without --host, ACLs for all hosts match.
             false => {
                 selected.iter().map(|rule| AclFilter { permission: None, host: host.clone(), ..rule.into() }).collect()
@@ -253,12 +247,12 @@ impl Remove {
         }
         let mut rules = Vec::from_iter(rules);
         if rules.is_empty() {
-            return Err(CliError::missing(format!("no matching ACL found for {}: see `vltava acl list`", self.user)));
+            return Err(CliError::missing(format!("no matching ACL found for {user}: see `vltava acl list`")));
         }
-        if !self.mode.dry_run {
+        if !mode.dry_run {
             rules = session.request("deleting ACLs", session.client.delete_acls(filters)).await?;
         }
-        report(session, self.mode, ["remove", "removed"], &rules)
+        report(session, *mode, ["remove", "removed"], &rules)
     }
 }
 

@@ -93,13 +93,6 @@ impl List {
     }
 }
 
-async fn check_drained(session: &Session, broker: NodeId) -> Result<(), CliError> {
-    if let Some(note) = reassignment_plan::check_drained(session, broker).await? {
-        eprintln!("{note}");
-    }
-    Ok(())
-}
-
 /// Asks only the brokers that have just responded.
 pub async fn conditions(session: &Session, snapshot: &ClusterSnapshot) -> Conditions {
     let mut brokers = snapshot.live_brokers();
@@ -147,7 +140,7 @@ pub fn table(snapshot: &ClusterSnapshot, conditions: &Conditions) -> Table {
 
 impl Drain {
     async fn run(&self, session: &Session) -> Result<(), CliError> {
-        let (node, is_dry_run) = (NodeId(self.broker), self.moving.is_dry_run());
+        let (node, is_dry_run) = (NodeId(self.broker), self.moving.dry_run);
         let make_plan =
             |snapshot: &ClusterSnapshot| Plan::drain(snapshot, node, self.allow_fewer_replicas, Frontend::CommandLine);
         let mut snapshot = ClusterSnapshot::take(session).await?;
@@ -163,7 +156,10 @@ impl Drain {
         reassignment_plan::begin_drain(session, &snapshot, node).await;
         stranded::check_progress(&snapshot, node)?;
         reassignment::run(&plan, session, &snapshot, &self.moving).await?;
-        check_drained(session, node).await
+        if let Some(note) = reassignment_plan::check_drained(session, node).await? {
+            eprintln!("{note}");
+        }
+        Ok(())
     }
 }
 

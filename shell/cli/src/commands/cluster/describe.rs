@@ -10,7 +10,7 @@ use terminal::error::CliError;
 use terminal::output::{name, some};
 use terminal::session::Session;
 use terminal::table::Table;
-use vltava_client::{Error, Quorum, QuorumReplica, Timestamp, TopicPartition};
+use vltava_client::{Error, NodeId, Quorum, QuorumReplica, Timestamp, TopicPartition};
 
 /// Show brokers, the metadata quorum and partition health.
 #[derive(Debug, Args)]
@@ -28,58 +28,43 @@ impl Describe {
     pub async fn run(&self, session: &Session) -> Result<(), CliError> {
         let snapshot = ClusterSnapshot::take(session).await?;
         let health = Health::of(session, &snapshot.overview).await?.during(snapshot.moving.clone(), &snapshot.overview);
-        let quorum = match session.with_short_timeout(session.client.quorum()).await {
-            Err(Error::Unsupported) => Ok(None),
-            Err(Error::TimedOut { .. }) => Err(QuorumTimeout),
-            done => Ok(Some(done.map_err(session.context("describing the metadata quorum"))?)),
+        // KRaft metadata responses name an arbitrary broker as the controller. A quorum without a leader times out.
+        let (controller, quorum) = match session.with_short_timeout(session.client.quorum()).await {
+            Err(Error::Unsupported) => (snapshot.overview.controller, None),
+            Err(Error::TimedOut { .. }) => (None, None),
+            done => done.map(|it| (it.leader, Some(it))).map_err(session.context("describing the metadata quorum"))?,
         };
         let conditions = broker::conditions(session, &snapshot).await;
-        let view = View {
-            snapshot: &snapshot,
-            conditions: &conditions,
-            health: &health,
-            quorum: quorum.as_ref().map(Option::as_ref),
-        };
+        let view = View { snapshot, conditions, health, controller, quorum };
         session.print(|| view.json(), || view.text())
     }
 }
 
-/// DescribeQuorum timed out, as it does when the quorum has no leader.
-struct QuorumTimeout;
-
-struct View<'a> {
-    snapshot: &'a ClusterSnapshot,
-    conditions: &'a Conditions,
-    health: &'a Health,
-    /// `Ok(None)` if the cluster has no quorum.
-    quorum: Result<Option<&'a Quorum>, &'a QuorumTimeout>,
+struct View {
+    snapshot: ClusterSnapshot,
+    conditions: Conditions,
+    health: Health,
+    /// The active controller.
+    controller: Option<NodeId>,
+    /// `None` if the cluster has no quorum, or it did not respond.
+    quorum: Option<Quorum>,
 }
 
-impl View<'_> {
-    /// The active controller: the quorum's leader if there is a quorum, since KRaft metadata responses name an
-    /// arbitrary broker.
-    fn controller(&self) -> Option<i32> {
-        match self.quorum {
-            Ok(Some(quorum)) => quorum.leader.map(|node| node.0),
-            Ok(None) => self.snapshot.overview.controller.map(|node| node.0),
-            Err(QuorumTimeout) => None,
-        }
-    }
-
+impl View {
     fn fenced(&self) -> usize {
         let live_brokers = self.snapshot.live_brokers();
         self.snapshot.roster.brokers.iter().filter(|registered| !live_brokers.contains(&registered.broker.node)).count()
     }
 
     fn json(&self) -> Value {
-        let quorum = self.quorum.ok().flatten().map(|quorum| {
+        let quorum = self.quorum.as_ref().map(|quorum| {
             json!({ "leader": quorum.leader.map(|node| node.0), "epoch": quorum.epoch.0,
                 "high_watermark": quorum.high_watermark.0, "nodes": voters(quorum).json() })
         });
         json!({
             "cluster": self.snapshot.roster.cluster_id.to_string(),
-            "controller": self.controller(),
-            "brokers": broker::table(self.snapshot, self.conditions).json(),
+            "controller": self.controller.map(|node| node.0),
+            "brokers": broker::table(&self.snapshot, &self.conditions).json(),
             "quorum": quorum,
             "health": self.health.json(),
             "moving": self.snapshot.moving.len(),
@@ -91,8 +76,8 @@ impl View<'_> {
             0 => String::new(),
             count => format!(", {count} of them fenced"),
         };
-        let known = self.quorum.ok().flatten();
-        let controller = self.controller().map_or_else(
+        let known = self.quorum.as_ref();
+        let controller = self.controller.map_or_else(
             || {
                 "none: a majority of the voters (or ZooKeeper, if used) must be running; the data below may be \
              stale"
@@ -124,7 +109,7 @@ impl View<'_> {
                 self.snapshot.moving.len()
             ));
         }
-        text.push_str(&format!("\n{}", broker::table(self.snapshot, self.conditions)));
+        text.push_str(&format!("\n{}", broker::table(&self.snapshot, &self.conditions)));
         if let Some(quorum) = known {
             text.push_str(&format!("\n{}", voters(quorum)));
         }
@@ -133,7 +118,7 @@ impl View<'_> {
 
     /// Without a controller, a replica that fails stays in its ISR.
     fn is_healthy(&self) -> bool {
-        self.controller().is_some() && self.problems().next().is_none()
+        self.controller.is_some() && self.problems().next().is_none()
     }
 
     fn problems(&self) -> impl Iterator<Item = (&'static str, &Vec<TopicPartition>)> {
