@@ -19,8 +19,8 @@ pub(crate) const EPOCHS: &str = "leader-epoch-checkpoint";
 /// What is wrong with the newest snapshot or the records after it.
 pub(crate) fn find<D: Disk>(disk: &D, trust: Trust) -> Result<Option<String>, String> {
     let mut end = SnapshotId { end_offset: Offset::ZERO, epoch: LeaderEpoch(0) };
-    if let Some(id) = snapshot::list(disk, PARTITION_DIRECTORY)?.pop() {
-        let path = snapshot::path(PARTITION_DIRECTORY, id);
+    if let Some(id) = snapshot::list(disk)?.pop() {
+        let path = snapshot::path(id);
         if !snapshot::is_intact(&read(disk, &path)?) {
             return Ok(Some(format!("{} is corrupt", disk.describe(&path))));
         }
@@ -28,7 +28,7 @@ pub(crate) fn find<D: Disk>(disk: &D, trust: Trust) -> Result<Option<String>, St
     }
     let (covered, synced) = (end.end_offset, committed::Checkpoint::load(disk).synced);
     // An epoch is stored before any of its records.
-    let stored = state_file::load(disk, PARTITION_DIRECTORY).ok().filter(|stored| *stored != ElectionState::NEW);
+    let stored = state_file::load(disk).ok().filter(|stored| *stored != ElectionState::NEW);
     let epoch_max = stored.map_or(LeaderEpoch(i32::MAX), |stored| stored.epoch.max(end.epoch));
     let mut finding = None;
     for path in segments(disk)? {
@@ -80,7 +80,7 @@ pub(crate) fn intact_batches(bytes: &[u8]) -> impl Iterator<Item = (Header, usiz
 
 /// Whether there is another node to fetch the log from.
 pub(crate) fn has_other_voters<D: Disk>(disk: &D, config: &Config) -> bool {
-    let leader = state_file::load(disk, PARTITION_DIRECTORY).ok().and_then(|stored| stored.leader);
+    let leader = state_file::load(disk).ok().and_then(|stored| stored.leader);
     leader.is_some_and(|leader| leader != config.node) || !peers::load(disk).is_empty()
 }
 
@@ -115,7 +115,7 @@ pub(crate) fn is_of_log(name: &str) -> bool {
 
 /// Sets a corrupt `quorum-state` aside, if other voters can elect a leader meanwhile. Returns a note for the operator.
 pub(crate) fn set_aside_vote<D: Disk>(disk: &D, config: &Config) -> Result<Option<String>, String> {
-    if !state_file::is_corrupt(disk, PARTITION_DIRECTORY) || !has_other_voters(disk, config) {
+    if !state_file::is_corrupt(disk) || !has_other_voters(disk, config) {
         return Ok(None);
     }
     let [from, to] = [PARTITION_DIRECTORY, REPAIRING].map(|directory| format!("{directory}/{}", state_file::NAME));

@@ -137,7 +137,7 @@ impl<D: Disk> Quorum<D> {
 
     /// Becomes prospective and requests pre-votes.
     pub(crate) fn start_pre_vote(&mut self, now: Now) {
-        self.leave(now);
+        self.step_down(now);
         self.has_unchecked_pre_vote = false;
         if self.leader.is_some() {
             self.suspected_at = Some(now.at);

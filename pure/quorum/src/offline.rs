@@ -58,12 +58,9 @@ pub fn read_stored<D: Disk>(disk: &D, listener: Option<&Text>) -> Result<Stored,
         let kept = disk.describe(damage::REPAIRING);
         return Err(format!("this node's metadata log was damaged or lost, and is not fetched again yet; see {kept}"));
     }
-    let newest = snapshot::list(disk, PARTITION_DIRECTORY)?.pop();
-    let mut stored =
-        Stored::of_snapshot(newest.map(|id| snapshot::load(disk, PARTITION_DIRECTORY, id, listener)).transpose()?);
-    let segments = disk.list(PARTITION_DIRECTORY).map_err(|error| error.to_string())?;
-    for segment in segments.iter().filter(|name| name.ends_with(".log")) {
-        let path = format!("{PARTITION_DIRECTORY}/{segment}");
+    let newest = snapshot::list(disk)?.pop();
+    let mut stored = Stored::of_snapshot(newest.map(|id| snapshot::load(disk, id, listener)).transpose()?);
+    for path in damage::segments(disk)? {
         let bytes = disk.read_small(&path, snapshot::BYTES_MAX).map_err(|error| error.to_string())?;
         // A partial batch at the end was never committed.
         for (header, batch) in Batches::new(&bytes).map_while(Result::ok) {
@@ -106,7 +103,7 @@ pub fn begin_at<D: Disk>(
     let created = disk
         .remove_folder(STAGING_DIRECTORY)
         .and_then(|()| disk.create_folder(STAGING_DIRECTORY))
-        .and_then(|()| disk.write_small(&snapshot::path(STAGING_DIRECTORY, id), &bytes, true))
+        .and_then(|()| disk.write_small(&snapshot::path_in(STAGING_DIRECTORY, id), &bytes, true))
         .and_then(|()| disk.rename(STAGING_DIRECTORY, PARTITION_DIRECTORY))
         .and_then(|()| disk.sync_folder(""));
     created.map_err(|error| error.to_string())

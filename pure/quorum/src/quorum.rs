@@ -10,7 +10,7 @@ use crate::peers;
 use crate::relocation::Relocation;
 use crate::role::{FollowerState, Role, Waiting};
 use crate::state_file::{self, ElectionState};
-use crate::storage::{PARTITION_DIRECTORY, Storage, StorageError};
+use crate::storage::{Storage, StorageError};
 use log::{Disk, JobDone, Trust};
 use std::collections::BTreeMap;
 use types::{ErrorCode, Instant, LeaderEpoch, NodeId, Now, Offset, Rng};
@@ -136,7 +136,7 @@ impl<D: Disk> Quorum<D> {
         let mut opened = Storage::open(disk.clone(), &config, now, trust)?;
         opened.notes.extend(damage::set_aside_vote(&disk, &config)?);
         let mut storage = opened.storage;
-        let mut saved = state_file::load(&disk, PARTITION_DIRECTORY)?;
+        let mut saved = state_file::load(&disk)?;
         if saved.epoch < storage.last_epoch() {
             saved = ElectionState { epoch: storage.last_epoch(), ..ElectionState::NEW };
         }
@@ -258,7 +258,7 @@ impl<D: Disk> Quorum<D> {
 
     fn on_request(&mut self, now: Now, token: u64, request: Request) {
         if request.cluster_id.is_some_and(|id| id != self.config.cluster_id) {
-            let response = self.error_response(&request.call, ErrorCode::INCONSISTENT_CLUSTER_ID);
+            let response = self.wrong_cluster_response(&request.call);
             self.push(Output::Reply { token, response });
             return;
         }
@@ -456,11 +456,7 @@ impl<D: Disk> Quorum<D> {
         let saved = ElectionState { epoch: self.epoch, voted: self.voted, leader: self.leader };
         let disk = &self.disk;
         let voters = self.is_static().then(|| self.storage.voters().clone());
-        if let Err(error) = self
-            .storage
-            .reserve
-            .retry_when_full(|| state_file::store(disk, PARTITION_DIRECTORY, &saved, voters.as_ref()))
-        {
+        if let Err(error) = self.storage.reserve.retry_when_full(|| state_file::store(disk, &saved, voters.as_ref())) {
             self.fatal(format!("failed to persist the quorum state: {error}"));
         }
     }
@@ -497,7 +493,7 @@ impl<D: Disk> Quorum<D> {
     pub(crate) fn observe(&mut self, now: Now, view: &LeaderView) {
         let leader = view.leader.filter(|leader| *leader != self.config.node);
         if view.epoch > self.epoch {
-            self.leave(now);
+            self.step_down(now);
             self.epoch = view.epoch;
             self.voted = None;
             match leader {
@@ -547,7 +543,7 @@ impl<D: Disk> Quorum<D> {
     }
 
     pub(crate) fn follow(&mut self, now: Now, leader: NodeId, endpoint: Option<Endpoint>) {
-        self.leave(now);
+        self.step_down(now);
         self.leader = Some(leader);
         self.leader_endpoint = endpoint;
         self.unreached_leader = Some((leader, self.unreached_leader.map_or(now.at, |(_, since)| since)));
@@ -557,7 +553,7 @@ impl<D: Disk> Quorum<D> {
 
     /// Becomes unattached, and starts an election after `wait_ms` unless a leader appears.
     pub(crate) fn wait(&mut self, now: Now, wait_ms: u64) {
-        self.leave(now);
+        self.step_down(now);
         self.leader = None;
         self.leader_endpoint = None;
         self.role = Role::Unattached(Waiting { deadline: now.at.plus_ms(wait_ms), probe_at: now.at });
@@ -566,11 +562,6 @@ impl<D: Disk> Quorum<D> {
 
     pub(crate) fn election_wait_ms(&mut self) -> u64 {
         self.config.election_timeout_ms + self.rng.below(self.config.election_timeout_ms)
-    }
-
-    /// Gives up leadership, if any, before a role change.
-    pub(crate) fn leave(&mut self, now: Now) {
-        self.step_down(now);
     }
 
     /// Shuts down cleanly; a leader resigns. Send the outputs of `take_outputs` before exiting.
@@ -589,7 +580,7 @@ impl<D: Disk> Quorum<D> {
 /// A member of a static quorum that starts without its voter list would elect itself and split the cluster.
 fn refuse_lone_static_voter<D: Disk>(disk: &D, config: &Config, saved: ElectionState) -> Result<(), String> {
     let is_alone = matches!(&config.voters[..], [only] if only.id == config.node);
-    let mut known = state_file::static_voters(disk, PARTITION_DIRECTORY)?.into_iter().chain(saved.leader);
+    let mut known = state_file::static_voters(disk)?.into_iter().chain(saved.leader);
     match known.find(|id| is_alone && *id != config.node) {
         None => Ok(()),
         Some(other) => Err(format!(

@@ -80,7 +80,7 @@ fn renamed(header: &Header, batch: &[u8], listener: &Text) -> Result<Option<Byte
 pub fn voter_ids<D: Disk>(disk: &D, stored: &Stored) -> Result<Vec<NodeId>, String> {
     match &stored.voters {
         Some(voters) => Ok(voters.iter().map(|voter| voter.id).collect()),
-        None => state_file::static_voters(disk, PARTITION_DIRECTORY),
+        None => state_file::static_voters(disk),
     }
 }
 
@@ -92,7 +92,7 @@ pub fn force_voter<D: Disk>(
     voter: Voter,
     records: impl IntoIterator<Item = Bytes>,
 ) -> Result<String, String> {
-    let newest = state_file::load(disk, PARTITION_DIRECTORY)?.epoch.max(stored.end.epoch);
+    let newest = state_file::load(disk)?.epoch.max(stored.end.epoch);
     let epoch = newest.0.checked_add(SKIPPED_EPOCHS).map(LeaderEpoch).ok_or("the quorum's epochs are exhausted")?;
     let id = SnapshotId { end_offset: stored.end.end_offset.plus(SKIPPED_OFFSETS), epoch };
     let voters = VoterSet::new([voter]).named(stored.voters.as_ref().map(VoterSet::listener));
@@ -107,7 +107,7 @@ pub fn force_voter<D: Disk>(
     disk.create_folder(&backup)
         .and_then(|()| names.iter().try_for_each(copy))
         .and_then(|()| disk.sync_folder(PARTITION_DIRECTORY))
-        .and_then(|()| disk.write_small(&snapshot::path(PARTITION_DIRECTORY, id), &bytes, true))
+        .and_then(|()| disk.write_small(&snapshot::path(id), &bytes, true))
         .map_err(|error| error.to_string())?;
     Ok(disk.describe(&backup))
 }

@@ -3,7 +3,6 @@
 use crate::message::SnapshotId;
 use crate::quorum::Quorum;
 use crate::snapshot;
-use crate::storage::PARTITION_DIRECTORY;
 use log::repair::{self, Progress, ScrubCursor};
 use log::{Disk, DiskFile, DiskResult, ErrorKind, Open};
 use types::Offset;
@@ -35,7 +34,7 @@ impl<D: Disk> Scrub<D> {
         match self {
             Scrub::Log(scrub) => Scrubbed::Log(scrub.run()),
             Scrub::Snapshot(disk, id) => {
-                let is_damaged = match read_uncached(&disk, &snapshot::path(PARTITION_DIRECTORY, id)) {
+                let is_damaged = match read_uncached(&disk, &snapshot::path(id)) {
                     Ok(bytes) => !snapshot::is_intact(&bytes),
                     Err(error) => matches!(error.kind, ErrorKind::NotFound | ErrorKind::Failed),
                 };
@@ -69,7 +68,7 @@ impl<D: Disk> Quorum<D> {
                 Progress::Damaged(error) => error.to_string(),
             },
             Scrubbed::Snapshot { id, is_damaged: true } if self.storage.snapshot() == Some(id) => {
-                let path = self.storage.log().disk().describe(&snapshot::path(PARTITION_DIRECTORY, id));
+                let path = self.storage.log().disk().describe(&snapshot::path(id));
                 format!("{path} is missing or corrupt")
             }
             Scrubbed::Snapshot { .. } => return Ok(None),

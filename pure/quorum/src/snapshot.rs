@@ -51,12 +51,16 @@ impl<D: Disk> SnapshotWriter<D> {
     /// Blocks on the disk.
     pub fn write(self, records: impl IntoIterator<Item = Bytes>) -> WrittenSnapshot {
         let bytes = encode(self.id, &self.voters, self.timestamp, records);
-        let result = self.disk.write_small(&path(PARTITION_DIRECTORY, self.id), &bytes, true);
+        let result = self.disk.write_small(&path(self.id), &bytes, true);
         WrittenSnapshot { id: self.id, names_voters: !self.voters.is_empty(), result }
     }
 }
 
-pub(crate) fn path(directory: &str, id: SnapshotId) -> String {
+pub(crate) fn path(id: SnapshotId) -> String {
+    path_in(PARTITION_DIRECTORY, id)
+}
+
+pub(crate) fn path_in(directory: &str, id: SnapshotId) -> String {
     format!("{directory}/{:020}-{:010}{SUFFIX}", id.end_offset.0, id.epoch.0)
 }
 
@@ -69,9 +73,9 @@ fn parse(name: &str) -> Option<SnapshotId> {
     Some(SnapshotId { end_offset: Offset(offset.parse().ok()?), epoch: LeaderEpoch(epoch.parse().ok()?) })
 }
 
-/// The snapshots in a directory, oldest first.
-pub(crate) fn list<D: Disk>(disk: &D, directory: &str) -> Result<Vec<SnapshotId>, String> {
-    match disk.list(directory) {
+/// The stored snapshots, oldest first.
+pub(crate) fn list<D: Disk>(disk: &D) -> Result<Vec<SnapshotId>, String> {
+    match disk.list(PARTITION_DIRECTORY) {
         Ok(names) => {
             let mut ids: Vec<SnapshotId> = names.iter().filter_map(|name| parse(name)).collect();
             ids.sort();
@@ -155,21 +159,16 @@ pub fn snapshot_records(bytes: &[u8]) -> Result<Vec<Bytes>, String> {
 }
 
 /// Reads and decodes a snapshot file.
-pub(crate) fn load<D: Disk>(
-    disk: &D,
-    directory: &str,
-    id: SnapshotId,
-    listener: Option<&Text>,
-) -> Result<Content, String> {
-    let path = path(directory, id);
+pub(crate) fn load<D: Disk>(disk: &D, id: SnapshotId, listener: Option<&Text>) -> Result<Content, String> {
+    let path = path(id);
     let bytes = disk.read_small(&path, BYTES_MAX).map_err(|error| error.to_string())?;
     decode(id, &bytes, listener).map_err(|why| format!("{} is corrupt: {why}", disk.describe(&path)))
 }
 
 /// Removes all snapshots but this one.
-pub(crate) fn remove_others<D: Disk>(disk: &D, directory: &str, kept: SnapshotId) -> Result<(), String> {
-    for id in list(disk, directory)?.into_iter().filter(|id| *id != kept) {
-        disk.remove(&path(directory, id)).map_err(|error| error.to_string())?;
+pub(crate) fn remove_others<D: Disk>(disk: &D, kept: SnapshotId) -> Result<(), String> {
+    for id in list(disk)?.into_iter().filter(|id| *id != kept) {
+        disk.remove(&path(id)).map_err(|error| error.to_string())?;
     }
     Ok(())
 }

@@ -4,6 +4,7 @@
 //! It is flushed before any message reveals its content, so that a node never votes twice in one epoch.
 
 use crate::message::ReplicaKey;
+use crate::storage::PARTITION_DIRECTORY;
 use crate::voters::VoterSet;
 use log::{Disk, DiskResult, ErrorKind};
 use types::{LeaderEpoch, NodeId, Uuid};
@@ -71,14 +72,17 @@ fn number(text: &str, name: &str) -> Option<i32> {
     value[..value.find([',', '}'])?].trim().parse().ok()
 }
 
-pub(crate) fn load<D: Disk>(disk: &D, partition_directory: &str) -> Result<ElectionState, String> {
-    let path = format!("{partition_directory}/{NAME}");
-    match disk.read_small(&path, BYTES_MAX) {
+fn path() -> String {
+    format!("{PARTITION_DIRECTORY}/{NAME}")
+}
+
+pub(crate) fn load<D: Disk>(disk: &D) -> Result<ElectionState, String> {
+    match disk.read_small(&path(), BYTES_MAX) {
         Ok(bytes) => std::str::from_utf8(&bytes).ok().and_then(ElectionState::decode).ok_or_else(|| {
             format!(
                 "{} is corrupt, so this node's last vote is unknown. If it is the only voter, delete the file. Otherwise \
                  restore it.",
-                disk.describe(&path)
+                disk.describe(&path())
             )
         }),
         Err(error) if error.kind == ErrorKind::NotFound => Ok(ElectionState::NEW),
@@ -86,28 +90,22 @@ pub(crate) fn load<D: Disk>(disk: &D, partition_directory: &str) -> Result<Elect
     }
 }
 
-pub(crate) fn is_corrupt<D: Disk>(disk: &D, partition_directory: &str) -> bool {
-    let bytes = disk.read_small(&format!("{partition_directory}/{NAME}"), BYTES_MAX);
+pub(crate) fn is_corrupt<D: Disk>(disk: &D) -> bool {
+    let bytes = disk.read_small(&path(), BYTES_MAX);
     bytes.is_ok_and(|bytes| std::str::from_utf8(&bytes).ok().and_then(ElectionState::decode).is_none())
 }
 
 /// The voters of a static quorum when the file was written.
-pub(crate) fn static_voters<D: Disk>(disk: &D, partition_directory: &str) -> Result<Vec<NodeId>, String> {
-    let bytes = match disk.read_small(&format!("{partition_directory}/{NAME}"), BYTES_MAX) {
+pub(crate) fn static_voters<D: Disk>(disk: &D) -> Result<Vec<NodeId>, String> {
+    let bytes = match disk.read_small(&path(), BYTES_MAX) {
         Err(error) if error.kind == ErrorKind::NotFound => Vec::new(),
         read => read.map_err(|error| error.to_string())?,
     };
     Ok(String::from_utf8_lossy(&bytes).split('{').filter_map(|entry| number(entry, "voterId")).map(NodeId).collect())
 }
 
-pub(crate) fn store<D: Disk>(
-    disk: &D,
-    partition_directory: &str,
-    saved: &ElectionState,
-    static_voters: Option<&VoterSet>,
-) -> DiskResult<()> {
-    let path = format!("{partition_directory}/{NAME}");
-    disk.write_small(&path, saved.encode(static_voters).as_bytes(), true)
+pub(crate) fn store<D: Disk>(disk: &D, saved: &ElectionState, static_voters: Option<&VoterSet>) -> DiskResult<()> {
+    disk.write_small(&path(), saved.encode(static_voters).as_bytes(), true)
 }
 
 #[cfg(test)]

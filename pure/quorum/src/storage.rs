@@ -136,8 +136,8 @@ impl<D: Disk> Storage<D> {
     fn load(disk: D, given: &Config, now: Now, trust: Trust) -> Result<Opened<D>, Unloaded> {
         let listener = given.listener.clone();
         let voters = VoterSet::new(given.voters.iter().cloned()).named(listener.as_ref());
-        let newest = snapshot::list(&disk, PARTITION_DIRECTORY)?.pop();
-        let content = newest.map(|id| snapshot::load(&disk, PARTITION_DIRECTORY, id, listener.as_ref())).transpose()?;
+        let newest = snapshot::list(&disk)?.pop();
+        let content = newest.map(|id| snapshot::load(&disk, id, listener.as_ref())).transpose()?;
         let config = Arc::new(log::Config {
             segment_bytes: given.segment_bytes,
             flush_messages: 1,
@@ -402,7 +402,7 @@ impl<D: Disk> Storage<D> {
 
     /// Returns whether this has revealed damage for the first time.
     pub fn verify_snapshot(&mut self) -> bool {
-        let read = |id| self.disk.read_small(&snapshot::path(PARTITION_DIRECTORY, id), snapshot::BYTES_MAX).ok();
+        let read = |id| self.disk.read_small(&snapshot::path(id), snapshot::BYTES_MAX).ok();
         let is_corrupt = self.snapshot.and_then(read).is_some_and(|bytes| !snapshot::is_intact(&bytes));
         is_corrupt && self.note_damage()
     }
@@ -585,9 +585,9 @@ impl<D: Disk> Storage<D> {
 
     /// As `remove_older_snapshots`, in a job.
     pub fn remove_older_snapshots_later(&mut self) {
-        for id in snapshot::list(&self.disk, PARTITION_DIRECTORY).unwrap_or_default() {
+        for id in snapshot::list(&self.disk).unwrap_or_default() {
             if self.snapshot.is_some_and(|newest| id < newest) {
-                self.log.remove_later(snapshot::path(PARTITION_DIRECTORY, id));
+                self.log.remove_later(snapshot::path(id));
             }
         }
     }
@@ -595,7 +595,7 @@ impl<D: Disk> Storage<D> {
     pub fn remove_older_snapshots(&self) {
         if let Some(id) = self.snapshot {
             // One that cannot be removed now is removed after the next snapshot.
-            drop(snapshot::remove_others(&self.disk, PARTITION_DIRECTORY, id));
+            drop(snapshot::remove_others(&self.disk, id));
         }
     }
 
@@ -603,7 +603,7 @@ impl<D: Disk> Storage<D> {
     pub fn install(&mut self, now: Now, content: &Content, bytes: &[u8]) -> Result<(), StorageError> {
         let id = content.id;
         self.lower_checkpoint()?;
-        self.disk.write_small(&snapshot::path(PARTITION_DIRECTORY, id), bytes, true)?;
+        self.disk.write_small(&snapshot::path(id), bytes, true)?;
         self.log.discard(now, Span::All { restart_at: id.end_offset }, Reason::Snapshot)?;
         let base = content.voters.clone().unwrap_or_else(|| self.voters.below(Offset::ZERO).clone());
         self.voters = History::new(base);
@@ -630,7 +630,7 @@ impl<D: Disk> Storage<D> {
         if self.snapshot != Some(id) {
             return Ok(None);
         }
-        let file = self.disk.open(&snapshot::path(PARTITION_DIRECTORY, id), Open::Read)?;
+        let file = self.disk.open(&snapshot::path(id), Open::Read)?;
         let size = file.length()?;
         let count = size.saturating_sub(position).min(u64::from(max_bytes));
         let mut bytes = vec![0; usize::try_from(count).expect("it is at most a u32")];

@@ -243,15 +243,10 @@ impl<D: Disk> Quorum<D> {
         self.push(Output::Reply { token, response });
     }
 
-    /// The response that rejects `call` with `error`.
-    pub(crate) fn error_response(&self, call: &Call, error: ErrorCode) -> Response {
-        let leader = self.view();
-        let message = match error {
-            ErrorCode::INCONSISTENT_CLUSTER_ID => {
-                format!("the cluster id in the request does not match this node's ({})", self.config.cluster_id)
-            }
-            _ => String::new(),
-        };
+    /// The response to a call that names another cluster.
+    pub(crate) fn wrong_cluster_response(&self, call: &Call) -> Response {
+        let (error, leader) = (ErrorCode::INCONSISTENT_CLUSTER_ID, self.view());
+        let message = format!("the cluster id in the request does not match this node's ({})", self.config.cluster_id);
         match call {
             Call::Vote(_) => Response::Vote(VoteResponse { error, leader, granted: false }),
             Call::BeginQuorumEpoch(_) => Response::BeginQuorumEpoch(EpochResponse { error, leader }),

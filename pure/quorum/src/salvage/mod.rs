@@ -49,7 +49,7 @@ impl Salvage {
         if disk.exists(damage::REPAIRING) || !peers::load(disk).is_empty() {
             return Ok(None);
         }
-        let (snapshots, epochs) = (snapshot::list(disk, PARTITION_DIRECTORY)?, read_epochs(disk));
+        let (snapshots, epochs) = (snapshot::list(disk)?, read_epochs(disk));
         let newest = snapshots.last().copied();
         let synced = Checkpoint::load(disk).synced.max(newest.map_or(Offset::ZERO, |id| id.end_offset));
         let is_damage = |offset| offset < synced || config.trust != Trust::PowerLost;
@@ -58,8 +58,8 @@ impl Salvage {
         let Replay { mut stored, detached_end, .. } = replay;
         let end = stored.end.end_offset;
         let lost = Some(end..synced.max(detached_end)).filter(|lost| !lost.is_empty() && is_damage(end));
-        let state = state_file::load(disk, PARTITION_DIRECTORY).unwrap_or(ElectionState::NEW);
-        let listed = state_file::static_voters(disk, PARTITION_DIRECTORY)?;
+        let state = state_file::load(disk).unwrap_or(ElectionState::NEW);
+        let listed = state_file::static_voters(disk)?;
         let is_only_voter = match &stored.voters {
             // The lost records may have added voters.
             _ if lost.is_some() && state.leader.is_some_and(|leader| leader != config.node) => false,
@@ -75,7 +75,7 @@ impl Salvage {
             findings.push(format!("{} differs from the log", disk.describe(&path(damage::EPOCHS))));
         }
         let has_unknown_leader = !listed.is_empty() && state.leader.is_some_and(|leader| !listed.contains(&leader));
-        if has_unknown_leader || state_file::is_corrupt(disk, PARTITION_DIRECTORY) {
+        if has_unknown_leader || state_file::is_corrupt(disk) {
             findings.push(format!("{} is corrupt", disk.describe(&path(state_file::NAME))));
         }
         if !is_only_voter || findings.is_empty() && lost.is_none() {
@@ -105,7 +105,7 @@ impl Salvage {
         let mut names = disk.list(PARTITION_DIRECTORY)?;
         // The only voter needs no stored vote, and takes its epoch from the snapshot.
         names.retain(|name| damage::is_of_log(name) || name == state_file::NAME);
-        let new = snapshot::path(PARTITION_DIRECTORY, stored.end);
+        let new = snapshot::path(stored.end);
         if let Some(name) = names.iter().find(|name| path(name) == new) {
             disk.write_small(&format!("{kept}/{name}"), &disk.read_small(&new, snapshot::BYTES_MAX)?, true)?;
         }
@@ -138,7 +138,7 @@ fn longest_replay<'a, D: Disk>(
     };
     let (mut intact, mut corrected) = (None, None);
     for id in snapshots.iter().rev() {
-        let path = snapshot::path(PARTITION_DIRECTORY, *id);
+        let path = snapshot::path(*id);
         let bytes = damage::read(disk, &path)?;
         intact = snapshot::decode(*id, &bytes, listener).ok();
         if intact.is_some() {
