@@ -3,7 +3,7 @@
 use crate::log_dir::{MetaProperties, has_metadata_log, replica_dirs};
 use crate::takeover::log_scan::{note_groups, partitions, segments};
 use crate::takeover::rollback::oldest_kafka;
-use crate::takeover::{LastUser, dead_letters, last_user, read_image, read_properties, tiered};
+use crate::takeover::{LastUser, build_image, dead_letters, last_user, read_image, read_properties, tiered};
 use log::{Disk, DynDisk};
 use metadata::config::{Difference, ResourceKind};
 use metadata::names::{CONSUMER_OFFSETS, SHARE_GROUP_STATE};
@@ -109,8 +109,7 @@ pub fn inspect<D: Disk>(disks: &[D]) -> Result<Found, String> {
 /// As `inspect`, for a node whose cluster has its metadata elsewhere.
 pub fn inspect_with<D: Disk>(disks: &[D], cluster: &Cluster) -> Result<Found, String> {
     let disks = &DynDisk::all(disks);
-    let mut image = Image::default();
-    image.apply_all(&cluster.records).map_err(|error| error.to_string())?;
+    let image = build_image(&cluster.records)?;
     let Some(metadata_dir) = disks.first() else { return Err("log.dirs is empty".to_owned()) };
     let mut found = inspect_image(disks, &read_properties(metadata_dir)?, &image)?;
     found.is_kept = cluster.is_kept;

@@ -61,14 +61,14 @@ fn read_image(metadata_dir: &DynDisk) -> Result<Image, String> {
 }
 
 pub(crate) fn image_of(encoded: Vec<Bytes>) -> Result<Image, String> {
-    let mut records = Vec::new();
-    for record in encoded {
-        records.push(Record::decode(record).map_err(|error| {
-            format!("failed to decode a metadata record, which may require a newer Vltava release: {error}")
-        })?);
-    }
+    let records: Result<Vec<Record>, _> = encoded.into_iter().map(Record::decode).collect();
+    let why = "failed to decode a metadata record, which may require a newer Vltava release";
+    build_image(&records.map_err(|error| format!("{why}: {error}"))?)
+}
+
+fn build_image(records: &[Record]) -> Result<Image, String> {
     let mut image = Image::default();
-    image.apply_all(&records).map_err(|error| error.to_string())?;
+    image.apply_all(records).map_err(|error| error.to_string())?;
     Ok(image)
 }
 

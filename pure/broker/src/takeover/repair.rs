@@ -1,7 +1,7 @@
 //! Plans the repair of a ZooKeeper that has lost metadata: from a broker's local copy, or, if a release that kept no copy has left a
 //! gap in the log, from the znodes in Kafka's layout. Writes nothing.
 
-use super::{LastUser, image_of, last_user};
+use super::{LastUser, build_image, image_of, last_user};
 use crate::membership::metadata_store::local_copy;
 use bytes::Bytes;
 use log::DynDisk;
@@ -145,9 +145,7 @@ fn kafka_image(tree: &Tree) -> Result<Image, String> {
     // Suspended brokers are registered too.
     let mut tree = tree.clone();
     tree.retain(|path, _| !path.starts_with("/brokers/ids/") && !path.starts_with("/admin/"));
-    let mut image = Image::default();
-    image.apply_all(&zookeeper::read(&tree)?.records).map_err(|error| error.to_string())?;
-    Ok(image)
+    build_image(&zookeeper::read(&tree)?.records)
 }
 
 fn has_kafka_run_since(tree: &Tree, copy: &LocalCopy) -> bool {
@@ -230,8 +228,7 @@ fn salvage(tree: &Tree, log: &LogState, current: &Image) -> Result<Image, String
     let mut records = current.snapshot();
     records.retain(|record| matches!(record, Record::FeatureLevel(_)));
     records.extend(zookeeper::read(tree)?.records);
-    let mut image = Image::default();
-    image.apply_all(&records).map_err(|error| error.to_string())?;
+    let mut image = build_image(&records)?;
     let mut added = BTreeSet::new();
     for record in log.records.iter().filter_map(|value| Record::decode(value.clone()).ok()) {
         let topic = match &record {
