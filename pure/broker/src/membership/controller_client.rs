@@ -4,11 +4,13 @@
 use crate::context::Context;
 use crate::interface::backup::{PartitionUploads, UploadReport};
 use crate::interface::balancer::LoadReport;
+use crate::interface::condition::ConditionReport;
 use crate::interface::operation::{ControllerOp, Outcome, ReplyTo};
 use crate::interface::rpc::{METADATA_OFFSET_TAG, Rpc, RpcChannel, RpcError, software_request};
 use crate::membership::Membership;
 use crate::membership::broker_lifecycle::previous_epoch;
 use crate::membership::condition_requests::{maintenance_request, reported_condition, reserved};
+use crate::membership::metadata_store::MetadataStore;
 use crate::probe;
 use crate::raft::describe_request;
 use metadata::controller::{
@@ -96,7 +98,11 @@ impl Membership {
                 self.call_controller(context, RpcChannel::Controller, 0, &request, to, logs_reported);
             }
             // A forwarded report would look newer than it is.
-            ControllerOp::ReportUploads(report) if report.broker != context.node.id => {
+            ControllerOp::ReportUploads(UploadReport { broker, .. })
+            | ControllerOp::ReportLoad(LoadReport { broker, .. })
+            | ControllerOp::ReportCondition(ConditionReport { broker, .. })
+                if broker != context.node.id =>
+            {
                 return Ready(refusal(ErrorCode::NOT_CONTROLLER));
             }
             ControllerOp::ReportUploads(UploadReport { broker, wall, partitions }) => {
@@ -107,28 +113,15 @@ impl Membership {
                     partitions,
                     ..Default::default()
                 };
-                self.call_controller(context, RpcChannel::Controller, 0, &request, to, |response| {
-                    match response.error_code {
-                        ErrorCode::NONE => Outcome::Changed,
-                        code => refusal(code),
-                    }
-                });
-            }
-            ControllerOp::ReportLoad(report) if report.broker != context.node.id => {
-                return Ready(refusal(ErrorCode::NOT_CONTROLLER));
+                self.call_controller(context, RpcChannel::Controller, 0, &request, to, |it| accepted(it.error_code));
             }
             ControllerOp::ReportLoad(report) => {
-                self.call_controller(context, RpcChannel::Reports, 0, &reported_load(&report), to, |response| {
-                    if response.error_code.is_ok() { Outcome::Changed } else { refusal(response.error_code) }
-                });
-            }
-            ControllerOp::ReportCondition(report) if report.broker != context.node.id => {
-                return Ready(refusal(ErrorCode::NOT_CONTROLLER));
+                let request = reported_load(&report);
+                self.call_controller(context, RpcChannel::Reports, 0, &request, to, |it| accepted(it.error_code));
             }
             ControllerOp::ReportCondition(report) => {
-                self.call_controller(context, RpcChannel::Conditions, 0, &reported_condition(report), to, |response| {
-                    if response.error_code.is_ok() { Outcome::Changed } else { refusal(response.error_code) }
-                });
+                let request = reported_condition(report);
+                self.call_controller(context, RpcChannel::Conditions, 0, &request, to, |it| accepted(it.error_code));
             }
             ControllerOp::AlterMaintenance(request) => {
                 self.call_controller(context, RpcChannel::Reports, 0, &maintenance_request(request), to, reserved);
@@ -146,7 +139,7 @@ impl Membership {
                 }
             }
             ControllerOp::AutoCreate(names) => {
-                let voters = self.controller_host.as_ref().map_or(1, |controller_host| controller_host.store.members());
+                let voters = self.store().map_or(1, MetadataStore::members);
                 let topic = |name| auto_topic(&context.image, &context.settings.values, name, voters);
                 let topics = names.iter().map(topic).collect();
                 self.create_topics(context, topics, to);
@@ -185,6 +178,11 @@ fn failed(error: &RpcError) -> Outcome {
 
 fn refusal(code: ErrorCode) -> Outcome {
     Outcome::refused(code, "")
+}
+
+/// The outcome of a report.
+fn accepted(code: ErrorCode) -> Outcome {
+    if code.is_ok() { Outcome::Changed } else { refusal(code) }
 }
 
 impl Membership {
@@ -293,18 +291,12 @@ impl Membership {
         changes: &[IsrChange],
         to: ReplyTo,
     ) {
-        let mut topics: Vec<TopicData> = Vec::new();
-        for change in changes {
-            let data = isr_data(change);
-            match topics.last_mut() {
-                Some(last) if last.topic_id == change.partition.topic => last.partitions.push(data),
-                Some(_) | None => topics.push(TopicData {
-                    topic_id: change.partition.topic,
-                    partitions: vec![data],
-                    ..Default::default()
-                }),
-            }
-        }
+        let topic = |changes: &[IsrChange]| TopicData {
+            topic_id: changes[0].partition.topic,
+            partitions: changes.iter().map(isr_data).collect(),
+            ..Default::default()
+        };
+        let topics = changes.chunk_by(|a, b| a.partition.topic == b.partition.topic).map(topic).collect();
         let request = AlterPartitionRequest { broker_id: broker.0, broker_epoch: epoch, topics, ..Default::default() };
         self.call_controller(context, RpcChannel::Controller, 3, &request, to, altered);
     }

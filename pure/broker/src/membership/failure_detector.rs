@@ -27,8 +27,7 @@ const PROBE_RETRIES_MAX: u8 = 3;
 
 impl Membership {
     pub(crate) fn heartbeats_lost(&mut self, context: &mut Context, broker: NodeId, epoch: i64) {
-        if let Some(active) = self.controller_host.as_mut().and_then(|controller_host| controller_host.active.as_mut())
-        {
+        if let Some(active) = self.controller_host.as_mut().and_then(|host| host.active.as_mut()) {
             active.lost.insert(broker);
         }
         self.suspect(context, broker, epoch);
@@ -62,7 +61,7 @@ impl Membership {
         if self.zookeeper_log().is_none() || std::mem::replace(&mut self.is_probing_controller, true) {
             return;
         }
-        self.probe(context, to, move |membership, context, result| match result {
+        self.probe(context, to, PROBE_RETRIES_MAX, move |membership, context, result| match result {
             Err(RpcError::Closed(error)) => membership.depose(context, holder, Some(&error)),
             Err(RpcError::TimedOut) => membership.confirm_silence(context, holder, silent_ms + PROBE_TIMEOUT_MS),
             Ok(()) | Err(RpcError::Malformed(_) | RpcError::Unsupported(_)) => membership.depose(context, holder, None),
@@ -86,7 +85,7 @@ impl Membership {
         let Some(to) = witness.filter(|_| may_depose).and_then(|broker| context.broker_address(broker.id)) else {
             return self.depose(context, holder, None);
         };
-        self.probe(context, to, move |membership, context, result| {
+        self.probe(context, to, PROBE_RETRIES_MAX, move |membership, context, result| {
             // If the controller has fenced this node first, a successor would fence the controller too.
             let is_due = result.is_ok() && context.image.broker(me).is_some_and(metadata::Broker::is_alive);
             types::mark!("fenced-broker-spares-controller", result.is_ok() && !is_due);
@@ -111,15 +110,6 @@ impl Membership {
         &mut self,
         context: &mut Context,
         to: Address,
-        then: impl FnOnce(&mut Membership, &mut Context, Result<(), RpcError>) + Send + 'static,
-    ) {
-        self.send_probe(context, to, PROBE_RETRIES_MAX, then);
-    }
-
-    fn send_probe(
-        &mut self,
-        context: &mut Context,
-        to: Address,
         retries: u8,
         then: impl FnOnce(&mut Membership, &mut Context, Result<(), RpcError>) + Send + 'static,
     ) {
@@ -131,7 +121,7 @@ impl Membership {
             if result.is_ok() {
                 membership.events.push_back(Event::HangUp { channel: RpcChannel::Probe, to });
             } else if context.has_just_resumed() && retries > 0 {
-                return membership.send_probe(context, to, retries - 1, then);
+                return membership.probe(context, to, retries - 1, then);
             }
             then(membership, context, result.map(drop));
         });
@@ -168,12 +158,9 @@ impl Membership {
             return;
         };
         let to = Address { host: endpoint.host.clone(), port: endpoint.port, side: PeerListener::Brokers };
-        self.probe(context, to, move |membership, context, result| {
+        self.probe(context, to, PROBE_RETRIES_MAX, move |membership, context, result| {
             let Err(error) = result else { return };
-            let last_heartbeat = membership
-                .controller_host
-                .as_ref()
-                .and_then(|controller_host| controller_host.active.as_ref()?.last_heartbeat.get(&broker).copied());
+            let last_heartbeat = membership.active().and_then(|active| active.last_heartbeat.get(&broker).copied());
             if last_heartbeat.is_none_or(|last_heartbeat| last_heartbeat <= since) {
                 context.log_about(
                     LogFields::broker(broker),

@@ -3,6 +3,7 @@
 use crate::context::Context;
 use crate::interface::metrics::{BrokerState, ClusterMetrics, HealthIssue};
 use crate::membership::Membership;
+use crate::membership::metadata_store::MetadataStore;
 use metadata::names::{CONSUMER_OFFSETS, SHARE_GROUP_STATE, TRANSACTION_STATE};
 use types::{PartitionIndex, TopicPartition};
 
@@ -59,8 +60,7 @@ impl Membership {
             .and_then(|quorum| quorum.unreached_leader(context.now))
             .map(|it| format!("node {} was elected, but does not respond to this node at {}; ", it.id, it.endpoint));
         if self.active_controller.is_none() && !may_be_election || unreached.is_some() {
-            let in_zookeeper =
-                self.controller_host.as_ref().is_some_and(|controller_host| controller_host.store.is_zookeeper());
+            let in_zookeeper = self.store().is_some_and(MetadataStore::is_zookeeper);
             let has_acls =
                 context.settings.get(setting!("authorizer.class.name")).is_some_and(|class| !class.is_empty());
             let hint = if has_acls { ", and the nodes' principal must be in super.users" } else { "" };
@@ -109,9 +109,7 @@ impl Membership {
 
     /// The health checks of a cluster whose metadata is in ZooKeeper, or may return there.
     fn zookeeper_issues(&self, context: &Context) -> Vec<HealthIssue> {
-        let Some(store) = self.controller_host.as_ref().map(|controller_host| &controller_host.store) else {
-            return Vec::new();
-        };
+        let Some(store) = self.store() else { return Vec::new() };
         // Voters are expected to register as brokers, which separate controllers never do.
         let is_broker_only = super::auto_join::is_broker_only(context);
         let is_size_unknown = self.image_known

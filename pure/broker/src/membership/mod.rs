@@ -29,7 +29,8 @@ use crate::interface::operation::ControllerOp;
 use crate::interface::rpc::{Address, EncodedRpc, Rpc, RpcChannel, RpcError, RpcResult, decode_result};
 use crate::interface::{ActiveController, Level};
 use crate::membership::broker_lifecycle::Lifecycle;
-use crate::membership::controller::ControllerHost;
+use crate::membership::controller::{Active, ControllerHost};
+use crate::membership::metadata_store::MetadataStore;
 use metadata::{Delta, Image};
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -40,6 +41,7 @@ const SETTLING_MAX_MS: u64 = 3_000;
 /// The polling interval for that.
 const SETTLED_AGAIN_MS: u64 = 10;
 
+#[derive(Default)]
 pub(crate) struct Membership {
     active_controller: Option<ActiveController>,
     /// When this node last had an active controller.
@@ -102,25 +104,7 @@ impl Membership {
     ) -> Membership {
         let (controller_host, lifecycle) = first_shard.unzip();
         let lifecycle = lifecycle.flatten();
-        Membership {
-            active_controller,
-            had_controller_at: None,
-            image_known,
-            controller_host,
-            lifecycle,
-            is_probing_controller: false,
-            producer_ids: producer_ids::ProducerIdPool::default(),
-            duplicate_since: None,
-            shard_watchdog: shard_watchdog::ShardWatchdog::default(),
-            staleness: staleness::StalenessCheck::default(),
-            auto_join: auto_join::AutoJoin::default(),
-            controller_registration: controller_registration::ControllerRegistration::default(),
-            release_check: release_check::ReleaseCheck::default(),
-            has_dynamic_quorum: false,
-            outdated_voter: None,
-            events: VecDeque::new(),
-            leaves_at: None,
-        }
+        Membership { active_controller, image_known, controller_host, lifecycle, ..Membership::default() }
     }
 
     /// Starts the background activity, on shard 0.
@@ -137,7 +121,7 @@ impl Membership {
     /// rollback Kafka would miss whatever is not mirrored by then.
     pub fn may_leave(&mut self, context: &mut Context) -> bool {
         let latest = *self.leaves_at.get_or_insert(context.now.at.plus_ms(SETTLING_MAX_MS));
-        let is_settled = self.controller_host.as_ref().is_none_or(|controller_host| controller_host.store.is_settled());
+        let is_settled = self.store().is_none_or(MetadataStore::is_settled);
         if !is_settled && context.now.at < latest {
             context.set_timer(context.now.at.plus_ms(SETTLED_AGAIN_MS), Deadline::Leave);
             return false;
@@ -177,6 +161,16 @@ impl Membership {
     /// Records that the first image has arrived.
     pub fn know_image(&mut self) {
         self.image_known = true;
+    }
+
+    /// Only on shard 0.
+    fn store(&self) -> Option<&MetadataStore> {
+        Some(&self.controller_host.as_ref()?.store)
+    }
+
+    /// Only on shard 0 of the active controller.
+    fn active(&self) -> Option<&Active> {
+        self.controller_host.as_ref()?.active.as_deref()
     }
 
     /// Sends a request to another node. `then` is called once, with the response or the error.

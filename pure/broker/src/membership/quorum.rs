@@ -9,7 +9,7 @@ use crate::interface::operation::ReplyTo;
 use crate::interface::rpc::{Address, Rpc, RpcChannel, RpcError, decode_result};
 use crate::interface::{Level, Message, Output};
 use crate::membership::controller::ControllerHost;
-use crate::membership::metadata_store::StoreOutput;
+use crate::membership::metadata_store::{MetadataStore, StoreOutput};
 use crate::membership::{Event, Membership, RpcCallback};
 use crate::probe::outdated_kafka;
 use crate::raft::{self, Rpc as RaftRpc, progress};
@@ -45,7 +45,7 @@ impl Membership {
 
     /// Describes the quorum, if this node leads it.
     pub(crate) fn describe_quorum(&self, context: &Context) -> Outcome {
-        match self.controller_host.as_ref().map(|controller_host| controller_host.store.describe(context.now)) {
+        match self.store().map(|store| store.describe(context.now)) {
             Some(Ok(described)) => Outcome::QuorumView(described.map(Box::new)),
             Some(Err((code, message))) => Outcome::refused(code, message),
             None => Outcome::QuorumView(None),
@@ -54,7 +54,7 @@ impl Membership {
 
     /// Empty with ZooKeeper.
     pub(crate) fn voter_ids(&self) -> Vec<types::NodeId> {
-        self.controller_host.as_ref().map(|controller_host| controller_host.store.voter_ids()).unwrap_or_default()
+        self.store().map(MetadataStore::voter_ids).unwrap_or_default()
     }
 
     /// The voters that have stopped fetching, if this node leads the quorum.
@@ -74,9 +74,7 @@ impl Membership {
     /// Passes an input to the ZooKeeper client, if there is one.
     pub(crate) fn on_zookeeper_input(&mut self, context: &mut Context, input: zookeeper_log::Input) {
         let now = context.now;
-        if let Some(zookeeper_log) =
-            self.controller_host.as_mut().and_then(|controller_host| controller_host.store.zookeeper_log())
-        {
+        if let Some(zookeeper_log) = self.controller_host.as_mut().and_then(|host| host.store.zookeeper_log()) {
             zookeeper_log.handle(now, input);
             self.drive_quorum(context);
         }
@@ -93,7 +91,7 @@ impl Membership {
 
     pub(crate) fn quorum_job_done(&mut self, context: &mut Context, done: log::JobDone) {
         let now = context.now;
-        if let Some(quorum) = self.controller_host.as_mut().and_then(|controller_host| controller_host.store.quorum()) {
+        if let Some(quorum) = self.quorum() {
             quorum.handle(now, Input::JobDone(done));
             self.drive_quorum(context);
         }
@@ -173,10 +171,7 @@ impl Membership {
         match output {
             QuorumOutput::Send { to, request, token } => self.send_to_peer(context, &to, request, token),
             QuorumOutput::Reply { token, response } => {
-                let to = self
-                    .controller_host
-                    .as_mut()
-                    .and_then(|controller_host| controller_host.quorum_requests.remove(&token));
+                let to = self.controller_host.as_mut().and_then(|host| host.quorum_requests.remove(&token));
                 context.done.extend(to.map(|to| (to, Outcome::Quorum(Box::new(response)))));
             }
             QuorumOutput::Job(job) => context.start_job(JobFor::MetadataLog, Job::Log(job)),

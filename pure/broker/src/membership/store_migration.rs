@@ -13,7 +13,7 @@ use crate::interface::{Level, Output};
 use crate::membership::Membership;
 use crate::membership::metadata_store::{MetadataStore, local_copy};
 use metadata::config::{METADATA_HOME, Resource, ResourceKind};
-use metadata::{Image, Record, wire_version};
+use metadata::{Image, Record};
 use quorum::{SnapshotId, Voter};
 use types::{Rng, Text};
 
@@ -56,8 +56,7 @@ impl Membership {
         let rng = Rng::new(context.rng.next_u64());
         let Some(controller_host) = &mut self.controller_host else { return };
         let votes = voters.iter().any(|voter| voter.id == context.node.id);
-        let records = controller_host.image().snapshot();
-        let encoded = records.iter().map(|record| record.encode(wire_version(record)));
+        let encoded: Vec<_> = controller_host.image().encoded_snapshot().collect();
         if let Err(error) = controller_host.store.move_to_quorum(context.now, (id, voters), encoded, rng) {
             let reason = format!("failed to migrate the metadata to the quorum: {error}");
             return context.out.push(Output::Fatal { reason });
@@ -92,7 +91,7 @@ impl Membership {
 
     pub(crate) fn returned(&mut self, context: &mut Context) {
         context.log(Level::Info, "the cluster's metadata is in ZooKeeper again".to_owned());
-        if let Some(epoch) = self.controller_host.as_ref().and_then(|controller_host| controller_host.active_epoch()) {
+        if let Some(epoch) = self.active_epoch() {
             self.resign(context, epoch);
         }
         self.announce_controller(context, None);

@@ -17,7 +17,7 @@ const FREE_BYTES_MIN: u64 = 1 << 20;
 impl Membership {
     /// The active controller's image, which includes its uncommitted decisions.
     pub(crate) fn controller_image(&self) -> Option<&Image> {
-        Some(self.controller_host.as_ref()?.active.as_ref()?.machine.image())
+        Some(self.active()?.machine.image())
     }
 
     /// Resigns if a sound node can take over, and returns whether it did. Call `drive_quorum` afterwards.
@@ -59,7 +59,7 @@ impl Membership {
 
     /// A controller that cannot append can decide nothing, not even its own demotion.
     pub(super) fn hand_over_if_full(&mut self, context: &mut Context) {
-        let store = self.controller_host.as_ref().map(|host| &host.store).filter(|store| !store.is_zookeeper());
+        let store = self.store().filter(|store| !store.is_zookeeper());
         if store.and_then(|store| store.disk().space().ok()).is_some_and(|space| space.usable_bytes < FREE_BYTES_MIN) {
             self.hand_over_controller(context, "the disk of the metadata log is full");
         }

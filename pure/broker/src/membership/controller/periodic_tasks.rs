@@ -94,7 +94,7 @@ impl Membership {
         let interval_ms =
             context.settings.unsigned(setting!("leader.imbalance.check.interval.seconds")).saturating_mul(1000);
         let mut again_ms = interval_ms.max(1000);
-        if self.controller_host.as_ref().is_some_and(|controller_host| controller_host.active.is_some()) {
+        if self.active().is_some() {
             self.decide(context, &Command::RetryElections);
             if context.settings.get(setting!("auto.leader.rebalance.enable")) {
                 let now = context.now;

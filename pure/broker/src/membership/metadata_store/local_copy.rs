@@ -6,7 +6,7 @@ use crate::interface::Level;
 use crate::membership::Membership;
 use bytes::Bytes;
 use log::{Disk, DiskError, DiskFile, DynDisk, Open};
-use metadata::{upgrade, wire_version};
+use metadata::upgrade;
 use quorum::Entry;
 use types::{Instant, Offset};
 use zookeeper_log::{LocalCopy, Position};
@@ -61,8 +61,7 @@ impl Membership {
         };
         let disk = store.disk().preferred();
         let mut writer = std::mem::take(&mut controller_host.store.local_copy);
-        let snapshot =
-            || controller_host.image().snapshot().iter().map(|record| record.encode(wire_version(record))).collect();
+        let snapshot = || controller_host.image().encoded_snapshot().collect();
         let encode_later = match controller_host.image().require(upgrade::ZOOKEEPER_CONTINUATIONS) {
             Ok(()) => LocalCopy::encode_continuation,
             Err(_) => LocalCopy::encode,
