@@ -35,7 +35,7 @@ pub struct Objects<'a> {
 }
 
 /// Separates a missing or corrupt object, the inner error, from a request that has failed.
-pub(crate) fn or_damage<T>(result: Result<T>) -> Result<std::result::Result<T, String>> {
+pub(crate) fn or_damage<T>(result: Result<T>) -> Result<Result<T, String>> {
     match result {
         Err(Error { kind: ErrorKind::NotFound | ErrorKind::Corrupt, message }) => Ok(Err(message)),
         other => other.map(Ok),

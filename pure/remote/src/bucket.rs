@@ -64,7 +64,7 @@ pub struct Error {
     pub message: String,
 }
 
-pub type Result<T> = std::result::Result<T, Error>;
+pub type Result<T, E = Error> = std::result::Result<T, E>;
 
 impl Error {
     pub(crate) fn corrupt(bucket: &dyn Bucket, key: &str, why: impl fmt::Display) -> Error {

@@ -44,7 +44,7 @@ impl Backup {
     }
 
     /// The error describes the defect.
-    pub fn decode(bytes: &[u8]) -> std::result::Result<Backup, String> {
+    pub fn decode(bytes: &[u8]) -> Result<Backup, String> {
         let mut backup = Backup::default();
         document::decode(bytes, "metadata", &mut |name, fields| {
             match name {

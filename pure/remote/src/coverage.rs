@@ -59,7 +59,7 @@ impl Coverage {
         log: &mut Log<D>,
         view: &View,
         end: Offset,
-    ) -> std::result::Result<Option<Match>, log::Error> {
+    ) -> Result<Option<Match>, log::Error> {
         let last = end.plus(-1);
         let own = if last < log.local_start_offset() { None } else { log.header_at(last)? };
         let Some(own) = own.filter(|header| header.base_offset <= last) else { return Ok(Some(Match::Unknown)) };

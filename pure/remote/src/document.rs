@@ -14,7 +14,7 @@ use std::str::{FromStr, Split};
 const VERSION: u32 = 1;
 
 /// A decoded value, or why the document cannot be decoded.
-pub(crate) type Decoded<T> = std::result::Result<T, String>;
+pub(crate) type Decoded<T> = Result<T, String>;
 
 #[derive(Default)]
 pub(crate) struct Writer(String);

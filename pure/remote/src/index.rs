@@ -100,7 +100,7 @@ impl Index {
     }
 
     /// The error describes the defect.
-    pub fn decode(bytes: &[u8]) -> std::result::Result<Index, String> {
+    pub fn decode(bytes: &[u8]) -> Result<Index, String> {
         let mut index = Index::default();
         document::decode(bytes, "index", &mut |name, fields| {
             match name {

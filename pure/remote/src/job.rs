@@ -70,7 +70,7 @@ pub(crate) enum Outcome<D: Disk> {
     Downloaded(Request, Result<Chunk<D::File>>),
     /// With the writer's token.
     Written(u64, writer::Outcome<D::File>),
-    Recalled(Box<Recall<D>>, std::result::Result<(), log::Error>),
+    Recalled(Box<Recall<D>>, Result<(), log::Error>),
     /// The files of a recall are removed.
     Cleared,
     Nothing,

@@ -346,7 +346,7 @@ impl Manifest {
     }
 
     /// The error describes the defect.
-    pub fn decode(bytes: &[u8]) -> std::result::Result<Manifest, String> {
+    pub fn decode(bytes: &[u8]) -> Result<Manifest, String> {
         let mut manifest = Manifest::default();
         document::decode(bytes, "manifest", &mut |name, fields| {
             match name {

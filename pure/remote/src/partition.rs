@@ -99,7 +99,7 @@ pub(crate) struct Partition<D: Disk> {
     pub token: u64,
     pub keys: PartitionKeys,
     pub reader: Reader,
-    pub writer: Option<Box<Writer<D::File>>>,
+    pub writer: Option<Box<Writer<D>>>,
     pub restart: Option<Restart>,
     pub rewind: Option<Rewind>,
     /// The records below this offset are due at this time, whatever the upload interval.
@@ -189,8 +189,7 @@ impl<D: Disk> Partition<D> {
         self.is_recall_outdated &= was_recalling;
         self.recalling.drive(context, &mut self.reader, log, recalls && !self.is_recall_outdated)?;
         if was_recalling && self.recalling.is_idle() {
-            let now = context.now.at;
-            context.wake_at(now);
+            context.wake_at(context.now.at);
         }
         self.reader.prefetch(context, log);
         Ok(needs)

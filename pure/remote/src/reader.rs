@@ -30,7 +30,7 @@ pub enum Wait {
     Failed(String),
 }
 
-pub(crate) type Lookup<T> = std::result::Result<T, Wait>;
+pub(crate) type Lookup<T> = Result<T, Wait>;
 
 /// A page or index, or one chunk of a segment.
 #[derive(Clone, Copy, Debug)]

@@ -53,8 +53,7 @@ impl<D: Disk> Recalling<D> {
             Recalling::Copying(recall) => copy(context, reader, log, recall)?,
             Recalling::Adopting(mut recall) => {
                 log.adopt_segment(&mut recall).inspect_err(|error| self.fail(context, error))?;
-                let at = context.now.at.plus_ms(PAUSE_MS);
-                context.wake_at(at);
+                context.wake_at(context.now.at.plus_ms(PAUSE_MS));
                 Recalling::Adopting(recall)
             }
         };

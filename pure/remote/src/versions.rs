@@ -132,7 +132,7 @@ pub fn topic_name(
 }
 
 /// Separates a refusal, the inner error, from an outage.
-fn or_refusal<T>(result: Result<T>) -> Result<std::result::Result<T, String>> {
+fn or_refusal<T>(result: Result<T>) -> Result<Result<T, String>> {
     match result {
         Err(Error { kind: ErrorKind::Denied, message }) => Ok(Err(message)),
         other => other.map(Ok),

@@ -60,7 +60,7 @@ impl Retained {
         plan.read_committed(objects, &mut |_, batch| self.is_partial |= self.scan(&mut values, batch).is_err())
     }
 
-    fn scan(&mut self, values: &mut Values, batch: &[u8]) -> std::result::Result<(), record::Invalid> {
+    fn scan(&mut self, values: &mut Values, batch: &[u8]) -> Result<(), record::Invalid> {
         let mut records = record::records(batch, DECOMPRESSED_BATCH_BYTES_MAX)?;
         while let Some(record) = records.next_record()? {
             let Some(key) = record.key else { continue };

@@ -30,10 +30,10 @@ impl Commit {
     }
 }
 
-impl<F: log::DiskFile> Writer<F> {
+impl<D: Disk> Writer<D> {
     /// Commits a manifest without new records if the log start or the retention has changed, a grace period has ended, or its
     /// pages need work.
-    pub(super) fn tidy<D: Disk<File = F>>(
+    pub(super) fn tidy(
         &mut self,
         context: &mut Context<'_, D>,
         reader: &mut Reader,
@@ -76,18 +76,12 @@ impl<F: log::DiskFile> Writer<F> {
     }
 
     /// Commits a manifest that shares nothing with the current one.
-    pub(super) fn replace<D: Disk<File = F>>(
-        &mut self,
-        context: &mut Context<'_, D>,
-        log: &Log<D>,
-        manifest: Manifest,
-        leader: Leader,
-    ) {
+    pub(super) fn replace(&mut self, context: &mut Context<'_, D>, log: &Log<D>, manifest: Manifest, leader: Leader) {
         let removed = self.previous.manifest.extents.clone();
         self.commit_without(context, log, (manifest, removed), Some(leader)).needs_sweep = true;
     }
 
-    pub(super) fn begin_commit<D: Disk<File = F>>(
+    pub(super) fn begin_commit(
         &mut self,
         context: &mut Context<'_, D>,
         log: &Log<D>,
@@ -98,7 +92,7 @@ impl<F: log::DiskFile> Writer<F> {
     }
 
     /// Retires `removed` and what the log start has passed. The log of a replica that does not lead yet says nothing about the manifest.
-    pub(super) fn commit_without<D: Disk<File = F>>(
+    pub(super) fn commit_without(
         &mut self,
         context: &mut Context<'_, D>,
         log: &Log<D>,
@@ -156,7 +150,7 @@ impl<F: log::DiskFile> Writer<F> {
         })
     }
 
-    pub(super) fn continue_commit<D: Disk<File = F>>(&mut self, context: &mut Context<'_, D>) {
+    pub(super) fn continue_commit(&mut self, context: &mut Context<'_, D>) {
         let Some(commit) = self.commit.as_ref().filter(|_| !self.is_busy) else { return };
         let (objects, keys) = (commit.objects.clone(), context.keys.clone());
         self.step(context, move |bucket| match objects.is_empty() {
@@ -165,12 +159,7 @@ impl<F: log::DiskFile> Writer<F> {
         });
     }
 
-    pub(super) fn confirm<D: Disk<File = F>>(
-        &mut self,
-        context: &mut Context<'_, D>,
-        reader: &mut Reader,
-        listing: &Listing,
-    ) {
+    pub(super) fn confirm(&mut self, context: &mut Context<'_, D>, reader: &mut Reader, listing: &Listing) {
         let Commit { id, manifest, garbage, expired_pages, needs_sweep, .. } =
             self.commit.take().expect("only a commit lists the claims");
         let newest_term = listing.newest_term();

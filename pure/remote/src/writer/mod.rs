@@ -81,7 +81,7 @@ pub(crate) enum Outcome<F> {
     Disputed(Result<()>),
     Claimed(Result<()>),
     /// With the number of the segment.
-    Scanned(u64, std::result::Result<Exported<F>, Error>),
+    Scanned(u64, Result<Exported<F>, Error>),
     /// With the numbers of the segment and the part.
     Uploaded(u64, u32, Result<()>),
     Written(Result<()>),
@@ -90,7 +90,7 @@ pub(crate) enum Outcome<F> {
     Swept(Result<Swept>),
 }
 
-pub(crate) struct Writer<F> {
+pub(crate) struct Writer<D: Disk> {
     pub token: u64,
     pub epoch: LeaderEpoch,
     pub is_read_only: bool,
@@ -114,7 +114,7 @@ pub(crate) struct Writer<F> {
     /// The last segment whose index an upload could not build on.
     unreadable: Option<ObjectId>,
     pub samples: Samples,
-    upload: Option<Upload<F>>,
+    upload: Option<Upload<D::File>>,
     schedule: Schedule,
     /// The copy of a compacted log that replaces the manifest once it is complete.
     rebuild: Option<Manifest>,
@@ -130,8 +130,8 @@ pub(crate) struct Writer<F> {
     garbage: Garbage,
 }
 
-impl<F: log::DiskFile> Writer<F> {
-    pub fn new(token: u64, epoch: LeaderEpoch, is_read_only: bool) -> Writer<F> {
+impl<D: Disk> Writer<D> {
+    pub fn new(token: u64, epoch: LeaderEpoch, is_read_only: bool) -> Writer<D> {
         Writer {
             token,
             epoch,
@@ -165,11 +165,11 @@ impl<F: log::DiskFile> Writer<F> {
         self.phase == Phase::Write && self.commit.is_none() || self.phase == Phase::Survey { is_passive: true }
     }
 
-    pub fn grace_ms<D: Disk>(&self, tuning: &Tuning, log: &Log<D>) -> u64 {
+    pub fn grace_ms(&self, tuning: &Tuning, log: &Log<D>) -> u64 {
         tuning.grace_ms_of(log, &self.previous.manifest)
     }
 
-    pub fn progress<D: Disk>(&mut self, now: Instant, log: &Log<D>, stable: Offset) -> Progress {
+    pub fn progress(&mut self, now: Instant, log: &Log<D>, stable: Offset) -> Progress {
         self.samples.add(now, stable..log.end_offset());
         let is_confirmed = |it: &Uploaded| self.phase == Phase::Write && it.manifest.term == self.last_id.term;
         let uploaded = Uploaded::of(&self.previous).filter(is_confirmed);
@@ -178,13 +178,13 @@ impl<F: log::DiskFile> Writer<F> {
     }
 
     /// `leader` is `None` for an elected replica that does not lead yet. Returns whether the log needs a sync.
-    pub fn drive<D: Disk<File = F>>(
+    pub fn drive(
         &mut self,
         context: &mut Context<'_, D>,
         reader: &mut Reader,
         log: &mut Log<D>,
         leader: Option<Leader>,
-    ) -> std::result::Result<bool, Error> {
+    ) -> Result<bool, Error> {
         if matches!(self.phase, Phase::Survey { .. } | Phase::Adopt)
             && let Some(view) = reader.loader.fresh(context)
         {
@@ -233,14 +233,14 @@ impl<F: log::DiskFile> Writer<F> {
     }
 
     /// Decides from a fresh view whether to claim the partition or, after the claim, to write.
-    fn examine<D: Disk<File = F>>(
+    fn examine(
         &mut self,
         context: &mut Context<'_, D>,
         reader: &mut Reader,
         log: &mut Log<D>,
         leader: Option<Leader>,
         stored: &View,
-    ) -> std::result::Result<(), Error> {
+    ) -> Result<(), Error> {
         let view = &match self.rewind.filter(|_| leader.is_none() && !self.is_read_only) {
             Some(rewind) => rewound(context, log, stored, rewind)?,
             None => stored.clone(),
@@ -342,13 +342,13 @@ impl<F: log::DiskFile> Writer<F> {
     }
 
     /// One change at a time: a commit, or the upload that leads to one.
-    fn write<D: Disk<File = F>>(
+    fn write(
         &mut self,
         context: &mut Context<'_, D>,
         reader: &mut Reader,
         log: &mut Log<D>,
         leader: Option<Leader>,
-    ) -> std::result::Result<bool, Error> {
+    ) -> Result<bool, Error> {
         let view = reader.loader.view.clone().filter(|view| view.id.is_some_and(|id| id.term == self.last_id.term));
         let mut needs_sync = false;
         if let Some((View { id: Some(id), manifest, .. }, leader)) = view.zip(leader) {
@@ -367,10 +367,10 @@ impl<F: log::DiskFile> Writer<F> {
     }
 
     /// Starts the next step of a dispute, the claim or a commit, unless one is running or has just failed.
-    fn step<D: Disk<File = F>>(
+    fn step(
         &mut self,
         context: &mut Context<'_, D>,
-        work: impl FnOnce(&dyn Bucket) -> Outcome<F> + Send + 'static,
+        work: impl FnOnce(&dyn Bucket) -> Outcome<D::File> + Send + 'static,
     ) {
         if !self.is_busy && context.is_due(self.backoff.until) {
             self.is_busy = true;
@@ -378,12 +378,12 @@ impl<F: log::DiskFile> Writer<F> {
         }
     }
 
-    pub fn job_done<D: Disk<File = F>>(
+    pub fn job_done(
         &mut self,
         context: &mut Context<'_, D>,
         reader: &mut Reader,
-        outcome: Outcome<F>,
-    ) -> std::result::Result<(), Error> {
+        outcome: Outcome<D::File>,
+    ) -> Result<(), Error> {
         self.is_busy &=
             !matches!(outcome, Outcome::Disputed(_) | Outcome::Claimed(_) | Outcome::Written(_) | Outcome::Listed(_));
         match outcome {
@@ -417,7 +417,7 @@ impl<F: log::DiskFile> Writer<F> {
         Ok(())
     }
 
-    fn failed<D: Disk>(&mut self, context: &mut Context<'_, D>, message: String) {
+    fn failed(&mut self, context: &mut Context<'_, D>, message: String) {
         context.report(ProblemKind::Upload, message);
         context.delay(&mut self.backoff);
     }
@@ -434,12 +434,7 @@ fn start<D: Disk>(
 
 /// The view that an elected replica continues after a failback. Whole extents are removed, so the log may begin behind the
 /// remaining ones. It then restarts at their end, and the mirror link copies the rest again.
-fn rewound<D: Disk>(
-    context: &Context<'_, D>,
-    log: &mut Log<D>,
-    stored: &View,
-    rewind: Rewind,
-) -> std::result::Result<View, Error> {
+fn rewound<D: Disk>(context: &Context<'_, D>, log: &mut Log<D>, stored: &View, rewind: Rewind) -> Result<View, Error> {
     if log.latest_epoch() >= Some(rewind.epoch) || stored.id.is_none() {
         return Ok(stored.clone());
     }

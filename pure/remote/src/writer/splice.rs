@@ -10,7 +10,7 @@ use crate::context::Context;
 use crate::manifest::{covering, total_bytes};
 use crate::reader::{Reader, Wait};
 use crate::{Extent, Manifest};
-use log::{Disk, DiskFile, Exported, Log};
+use log::{Disk, Exported, Log};
 use std::ops::Range;
 use types::Offset;
 
@@ -55,7 +55,7 @@ impl Splice {
     }
 }
 
-impl<F: DiskFile> Writer<F> {
+impl<D: Disk> Writer<D> {
     pub fn repair(&mut self, findings: &[Finding]) {
         if !findings.is_empty() {
             // The newest are the likeliest to be on disk, and the oldest of them leave it first.
@@ -64,7 +64,7 @@ impl<F: DiskFile> Writer<F> {
     }
 
     /// Begins to replace the next damaged extent whose records are on disk.
-    pub(super) fn plan_repair<D: Disk<File = F>>(
+    pub(super) fn plan_repair(
         &mut self,
         context: &mut Context<'_, D>,
         reader: &mut Reader,
@@ -99,11 +99,11 @@ impl<F: DiskFile> Writer<F> {
     }
 
     /// Adds an uploaded segment, and commits after the last.
-    pub(super) fn continue_splice<D: Disk<File = F>>(
+    pub(super) fn continue_splice(
         &mut self,
         context: &mut Context<'_, D>,
         log: &Log<D>,
-        (segment, exported): (Extent, &Exported<F>),
+        (segment, exported): (Extent, &Exported<D::File>),
         leader: Leader,
     ) {
         let splice = self.splice.as_mut().expect("the upload belongs to a splice");

@@ -116,7 +116,7 @@ impl Schedule {
     }
 }
 
-impl<F: DiskFile> Writer<F> {
+impl<D: Disk> Writer<D> {
     /// Returns whether that is new.
     pub fn expedite(&mut self, end: Offset) -> bool {
         let before = self.schedule.expedited;
@@ -125,14 +125,14 @@ impl<F: DiskFile> Writer<F> {
     }
 
     /// Starts an upload if one is due and nothing else is running. Returns whether it waits for a sync.
-    pub(super) fn plan_upload<D: Disk<File = F>>(
+    pub(super) fn plan_upload(
         &mut self,
         context: &mut Context<'_, D>,
         reader: &mut Reader,
         log: &mut Log<D>,
         current: &Manifest,
         leader: Leader,
-    ) -> std::result::Result<bool, log::Error> {
+    ) -> Result<bool, log::Error> {
         let stable = if log.config().remote.uploads { leader.last_stable_offset } else { Offset::ZERO };
         if let Some((left, _)) = self.schedule.inherited.as_mut().filter(|_| log.config().remote.uploads)
             && let Some(goal) = self.samples.first_goal(context.now.at, stable..log.end_offset())
@@ -168,8 +168,7 @@ impl<F: DiskFile> Writer<F> {
         let is_ready = |end: Offset| from < end && end <= upper;
         if !log.sealed_end(from).is_some_and(is_ready) && !due.is_some_and(is_ready) {
             if from < self.schedule.expedited.min(stable) {
-                let at = context.now.at.plus_ms(SYNC_POLL_MS);
-                context.wake_at(at);
+                context.wake_at(context.now.at.plus_ms(SYNC_POLL_MS));
             }
             let needed = due.or(self.damaged.first().map(|_| current.end.min(stable)));
             return Ok(needed.is_some_and(|due| log.synced_offset() < due));
@@ -190,14 +189,14 @@ impl<F: DiskFile> Writer<F> {
     }
 
     /// Starts the scan of the next segment within `offsets`, unless it has to wait.
-    fn begin_upload<D: Disk<File = F>>(
+    fn begin_upload(
         &mut self,
         context: &mut Context<'_, D>,
         reader: &mut Reader,
         log: &mut Log<D>,
         offsets: std::ops::Range<Offset>,
         is_unprotected: bool,
-    ) -> std::result::Result<(), log::Error> {
+    ) -> Result<(), log::Error> {
         let (from, upper, layout) = (offsets.start, offsets.end, context.storage.layout);
         if !context.is_due(self.backoff.until) {
             return Ok(());
@@ -226,8 +225,7 @@ impl<F: DiskFile> Writer<F> {
             {
                 self.abandon_upload();
                 self.damaged.push(segment);
-                let now = context.now.at;
-                context.wake_at(now);
+                context.wake_at(context.now.at);
                 return Ok(());
             }
             // Without the old snapshot, producers are learned from their next batches. That is better than no upload.
@@ -253,13 +251,7 @@ impl<F: DiskFile> Writer<F> {
 
     /// The bucket's copy of a compacted log is never compacted. It is uploaded again when it has grown too large, when
     /// compaction may have removed tombstones before they were uploaded, or when the topic is no longer compacted.
-    fn plan_rebuild<D: Disk<File = F>>(
-        &mut self,
-        context: &Context<'_, D>,
-        log: &mut Log<D>,
-        current: &Manifest,
-        stable: Offset,
-    ) {
+    fn plan_rebuild(&mut self, context: &Context<'_, D>, log: &mut Log<D>, current: &Manifest, stable: Offset) {
         let (compacts, uploads) = (log.config().cleanup.compact, log.config().remote.uploads);
         let has_kept_tombstones = std::mem::replace(&mut self.keeps_tombstones, uploads);
         if !has_kept_tombstones {
@@ -280,12 +272,12 @@ impl<F: DiskFile> Writer<F> {
         Some(self.rebuild.as_ref().map_or(current.manifest.end, |rebuild| rebuild.end.min(current.manifest.end)))
     }
 
-    pub(super) fn scanned<D: Disk<File = F>>(
+    pub(super) fn scanned(
         &mut self,
         context: &mut Context<'_, D>,
         number: u64,
-        scanned: std::result::Result<Exported<F>, log::Error>,
-    ) -> std::result::Result<(), log::Error> {
+        scanned: Result<Exported<D::File>, log::Error>,
+    ) -> Result<(), log::Error> {
         let Some(upload) = self.upload.as_mut().filter(|upload| upload.id.number == number) else { return Ok(()) };
         match scanned {
             Ok(exported) if exported.has_gaps && upload.is_unprotected => {
@@ -319,12 +311,7 @@ impl<F: DiskFile> Writer<F> {
         }
     }
 
-    pub(super) fn uploaded<D: Disk<File = F>>(
-        &mut self,
-        context: &mut Context<'_, D>,
-        (number, part): (u64, u32),
-        result: Result<()>,
-    ) {
+    pub(super) fn uploaded(&mut self, context: &mut Context<'_, D>, (number, part): (u64, u32), result: Result<()>) {
         let upload = self.upload.as_mut().filter(|upload| upload.id.number == number);
         let Some(transfer) = upload.and_then(|upload| upload.transfer.as_mut()) else {
             return self.garbage.request_sweep();
@@ -348,7 +335,7 @@ impl<F: DiskFile> Writer<F> {
     }
 
     /// Starts the next requests of the upload, or the commit once all have succeeded.
-    pub(super) fn continue_upload<D: Disk<File = F>>(
+    pub(super) fn continue_upload(
         &mut self,
         context: &mut Context<'_, D>,
         log: &Log<D>,
@@ -401,7 +388,7 @@ impl<F: DiskFile> Writer<F> {
     }
 
     /// A copy of a compacted log has every key only if it reaches past all that compaction may have seen.
-    fn required_end<D: Disk>(&self, log: &Log<D>, current: &Manifest, stable: Offset) -> Offset {
+    fn required_end(&self, log: &Log<D>, current: &Manifest, stable: Offset) -> Offset {
         current.end.max(log.cleaned_offset()).max(self.unprotected_end.min(stable))
     }
 }
@@ -417,7 +404,7 @@ impl<F: DiskFile> Transfer<F> {
         context: &mut Context<'_, D>,
         token: u64,
         part: u32,
-    ) -> std::result::Result<(), Instant> {
+    ) -> Result<(), Instant> {
         let number = self.segment.id.number;
         if part == self.segment.parts {
             let (key, index) = (context.keys.document(&self.segment), self.index.clone());
