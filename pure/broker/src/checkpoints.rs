@@ -11,7 +11,7 @@
 
 use crate::context::{Context, Deadline};
 use crate::interface::Level;
-use crate::interface::delayed::{Wait, Waiting};
+use crate::interface::delayed::Wait;
 use crate::interface::job::{Job, JobFor};
 use crate::interface::operation::{Outcome, ReplyTo};
 use crate::log_dir::{
@@ -134,7 +134,7 @@ impl Checkpoints {
 
     /// The periodic checkpoint. If nothing has changed, it only checks that the disks work.
     pub fn tick(&mut self, context: &mut Context) {
-        context.set_timer(context.now.at.plus_ms(context.settings.checkpoint_ms()), Deadline::Checkpoint);
+        context.set_timer_in(context.settings.checkpoint_ms(), Deadline::Checkpoint);
         if self.need != Need::Never {
             return self.request_now();
         }
@@ -156,9 +156,7 @@ impl Checkpoints {
             self.waiters.retain(|(_, waiter)| context.waits.contains(*waiter));
             self.waiters.reserve(self.waiters.len());
         }
-        let waiter = context.next_id();
-        context.waits.insert(waiter, Waiting { to, wait: Wait::Checkpoint });
-        self.waiters.push((self.round + 1, waiter));
+        self.waiters.push((self.round + 1, context.begin_wait(to, Wait::Checkpoint)));
         self.request_paced();
     }
 
@@ -271,7 +269,7 @@ impl Checkpoints {
     /// Ends the waiters of the rounds up to `last`.
     fn end_waiters(&mut self, context: &mut Context, last: u64, outcome: fn() -> Outcome) {
         for (_, waiter) in self.waiters.extract_if(.., |(round, _)| *round <= last) {
-            context.done.extend(context.waits.take(waiter).map(|waiting| (waiting.to, outcome())));
+            context.end_wait(waiter, outcome());
         }
     }
 

@@ -9,7 +9,7 @@ pub(crate) use pauses::Pauses;
 
 use crate::interface::clock::{Clock, ClusterTime, Reading};
 use crate::interface::condition::Staleness;
-use crate::interface::delayed::Waits;
+use crate::interface::delayed::{Wait, Waiting, Waits};
 use crate::interface::job::{Job, JobFor};
 use crate::interface::metrics::Counters;
 use crate::interface::node::{EffectiveSettings, Node};
@@ -247,6 +247,10 @@ impl Context {
         self.out.log_about(about, level, text);
     }
 
+    pub fn log_partition(&mut self, partition: TopicPartition, level: Level, text: String) {
+        self.log_about(self.about(partition), level, text);
+    }
+
     /// The log fields of a partition.
     pub fn about(&self, partition: TopicPartition) -> LogFields {
         let topic = self.image.topic(partition.topic).map(|topic| topic.name.clone());
@@ -328,6 +332,10 @@ impl Context {
         self.timers.insert((at, what));
     }
 
+    pub fn set_timer_in(&mut self, ms: u64, what: Deadline) {
+        self.set_timer(self.now.at.plus_ms(ms), what);
+    }
+
     /// When periodic work is due next: at the last tick within its interval, if there are several data shards.
     pub fn next_period(&self, interval_ms: u64) -> Instant {
         let at = self.now.at.plus_ms(interval_ms);
@@ -347,6 +355,14 @@ impl Context {
             self.cancel_timer(before, what);
         }
         self.set_timer(at, what);
+    }
+
+    /// As `reset_timer`, unless the timer is due by `at` already. `None` changes nothing.
+    #[inline]
+    pub fn set_timer_by(&mut self, planned: &mut Option<Instant>, at: impl Into<Option<Instant>>, what: Deadline) {
+        if let Some(at) = at.into().filter(|at| planned.is_none_or(|planned| *at < planned)) {
+            self.reset_timer(planned, at, what);
+        }
     }
 
     /// Makes `has_just_resumed` true at a timeout if this shard itself was paused until shortly before it, or beyond it.
@@ -419,6 +435,18 @@ impl Context {
     /// Whether only a demotion for delays may keep this replica out of the ISR. No throttle applies to it, as in the ISR.
     pub fn is_demoted_replica(&self, partition: TopicPartition, node: NodeId) -> bool {
         self.image.lags(node) && self.image.partition(partition).is_some_and(|it| !it.adding_replicas.contains(&node))
+    }
+
+    /// Registers a delayed operation, and returns the id of its waiter.
+    pub fn begin_wait(&mut self, to: ReplyTo, wait: Wait) -> u64 {
+        let waiter = self.next_id();
+        self.waits.insert(waiter, Waiting { to, wait });
+        waiter
+    }
+
+    /// Completes a delayed operation, unless it was cancelled.
+    pub fn end_wait(&mut self, waiter: u64, outcome: Outcome) {
+        self.done.extend(self.waits.take(waiter).map(|waiting| (waiting.to, outcome)));
     }
 
     /// The outcome of an operation that completed while it was being started.

@@ -210,7 +210,7 @@ impl Transactions {
         let adds = matches!(pending.command, Command::AddPartitions(_));
         if adds && failed == ErrorCode::CONCURRENT_TRANSACTIONS && context.now.at < pending.until {
             let backoff_ms = context.settings.unsigned(setting!("add.partitions.to.txn.retry.backoff.ms")).max(1);
-            context.set_timer(context.now.at.plus_ms(backoff_ms), Deadline::TransactionsAgain);
+            context.set_timer_in(backoff_ms, Deadline::TransactionsAgain);
             return self.retries.push(pending);
         }
         let reply = if adds { Reply::AddPartitions(failed) } else { Reply::Verify(Ok(results)) };

@@ -188,9 +188,7 @@ impl Transactions {
     }
 
     fn plan_marking(&mut self, context: &mut Context) {
-        if self.markers.retry_at.is_none() {
-            context.reset_timer(&mut self.markers.retry_at, context.now.at.plus_ms(RETRY_MS), Deadline::Markers);
-        }
+        context.set_timer_by(&mut self.markers.retry_at, context.now.at.plus_ms(RETRY_MS), Deadline::Markers);
     }
 }
 

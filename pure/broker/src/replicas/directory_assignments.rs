@@ -57,7 +57,7 @@ impl Assignments {
         outcome: Outcome,
     ) -> Vec<TopicPartition> {
         // Retries the pending assignments that the image does not show by then.
-        context.set_timer(context.now.at.plus_ms(RETRY_MS), Deadline::Assignments);
+        context.set_timer_in(RETRY_MS, Deadline::Assignments);
         let mut moving = Vec::new();
         let Outcome::Controller(Reply::AssignReplicasToDirs(Ok(results))) = outcome else {
             context.log(Level::Debug, format!("AssignReplicasToDirs failed, retrying: {}", outcome.into_failure().0));

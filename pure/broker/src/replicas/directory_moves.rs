@@ -84,7 +84,7 @@ impl Replicas {
         let config = self.configs.get(context, partition.topic, &stored.topic);
         let log = Log::create(self.directories.disk(to).clone(), identity, config, context.now);
         let text = format!("moving {} to log directory {}", context.title(partition), self.directories[to].path);
-        context.log_about(context.about(partition), Level::Info, text);
+        context.log_partition(partition, Level::Info, text);
         self.start_moving(context, Future { dir_name, stored }, Some(log));
         self.step_move(context, partition);
     }
@@ -143,7 +143,7 @@ impl Replicas {
         let Some(directory) = self.table.peek_move(partition).map(Move::destination) else { return };
         let (title, path) = (context.title(partition), &self.directories[directory].path);
         let text = format!("failed to move {title} to log directory {path}: {error}");
-        context.log_about(context.about(partition), Level::Error, text);
+        context.log_partition(partition, Level::Error, text);
         self.cancel_move(context, partition);
         if error.is_of_disk() {
             self.disk_failed(context, directory, &error.to_string());
@@ -169,7 +169,7 @@ impl Replicas {
         if matches!(moving.stage, Stage::Resumed) {
             if moving.future.has_caught_up(context, &self.directories) {
                 types::mark!("resumed-move-awaits-assignment");
-                return context.set_timer(context.now.at.plus_ms(THROTTLE_RETRY_MS), Deadline::Moves);
+                return context.set_timer_in(THROTTLE_RETRY_MS, Deadline::Moves);
             }
             if let Err(error) = log.restart_like(context.now, current) {
                 return self.move_failed(context, partition, &error);
@@ -191,7 +191,7 @@ impl Replicas {
         }
         if current.end_offset() > log.end_offset() {
             if budget == 0 {
-                return context.set_timer(context.now.at.plus_ms(THROTTLE_RETRY_MS), Deadline::Moves);
+                return context.set_timer_in(THROTTLE_RETRY_MS, Deadline::Moves);
             }
             return match replica.read_own(log.end_offset(), COPY_BYTES.min(u32::try_from(budget).unwrap_or(u32::MAX))) {
                 Ok(Some(range)) => {
@@ -305,7 +305,7 @@ impl Replicas {
             Progress::Damaged(error) => return self.move_failed(context, partition, &error),
         }
         if has_stalled {
-            return context.set_timer(context.now.at.plus_ms(THROTTLE_RETRY_MS), Deadline::Moves);
+            return context.set_timer_in(THROTTLE_RETRY_MS, Deadline::Moves);
         }
         self.step_move(context, partition);
     }
@@ -353,7 +353,7 @@ impl Replicas {
             Ok(synced) => self.replace_with_future(context, swap, log, synced),
             Err(error) => {
                 let text = format!("failed to move {} to another log directory: {error}", context.title(partition));
-                context.log_about(context.about(partition), Level::Error, text);
+                context.log_partition(partition, Level::Error, text);
                 // A source that has failed may be unreadable from now on.
                 if self.directories.is_online(swap.from) {
                     copies.into_iter().for_each(|dir| remove_replica_dir(context, &self.directories, dir, partition));
@@ -395,7 +395,7 @@ impl Replicas {
             return;
         }
         let text = format!("moved {} to log directory {}", context.title(partition), self.directories[swap.to].path);
-        context.log_about(context.about(partition), Level::Info, text);
+        context.log_partition(partition, Level::Info, text);
         remove_replica_dir(context, &self.directories, (swap.from, &swap.deleted_name), partition);
         context.checkpoint_soon();
     }

@@ -55,7 +55,7 @@ impl Replicas {
             if stored.is_none_or(|topic| topic == place.partition.topic) || is_damaged() {
                 found.push(directory);
             } else if may_wait {
-                context.set_timer(context.now.at.plus_ms(NAME_RETRY_MS), Deadline::Names);
+                context.set_timer_in(NAME_RETRY_MS, Deadline::Names);
                 return self.table.insert(place.partition, place.topic, directory, State::Waiting { since });
             } else {
                 let path = self.directories.disk(directory).describe(&format!("{name}/partition.metadata"));
@@ -379,7 +379,7 @@ impl Replicas {
             && let Some((topic, _, State::Offline(offline))) = self.table.remove(partition)
         {
             let text = format!("{} was given up by an unclean election, and starts again", context.title(partition));
-            context.log_about(context.about(partition), Level::Warn, text);
+            context.log_partition(partition, Level::Warn, text);
             self.open_absent(context, Placed { partition, topic }, offline.future);
         }
     }
@@ -411,7 +411,7 @@ impl Replicas {
         let reason = "it is an older copy, and its leader has removed tombstones or transaction markers that it lacks";
         replica.go_offline(reason.to_owned());
         let text = format!("{} will be copied again: {reason}", context.title(partition));
-        context.log_about(context.about(partition), Level::Warn, text);
+        context.log_partition(partition, Level::Warn, text);
         self.close_for_repair(context, partition, Origin::Outdated);
         self.touch(partition);
     }

@@ -97,9 +97,8 @@ impl Replication {
             again |= result.is_err();
             self.take_isr(context, replicas, partition, &proposal, result);
         }
-        let retry_at = context.now.at.plus_ms(RETRY_MS);
-        if again && self.proposals.check_at.is_none_or(|at| at > retry_at) {
-            context.reset_timer(&mut self.proposals.check_at, retry_at, Deadline::Isr);
+        if again {
+            context.set_timer_by(&mut self.proposals.check_at, context.now.at.plus_ms(RETRY_MS), Deadline::Isr);
         }
     }
 
@@ -114,7 +113,7 @@ impl Replication {
         let now = context.now.at;
         if let Err(code) = &result {
             let text = format!("{}: ISR change failed: {code}", context.title(partition));
-            context.log_about(context.about(partition), Level::Debug, text);
+            context.log_partition(partition, Level::Debug, text);
         }
         let Some(replica) = replicas.get(partition) else {
             return;

@@ -395,23 +395,17 @@ impl Shard {
         }
         self.context.set_timer(self.context.now.at, Deadline::Isr);
         self.context.set_timer(self.context.now.at, Deadline::Health);
-        self.context
-            .set_timer(self.context.now.at.plus_ms(self.context.settings.maintenance_ms()), Deadline::Maintenance);
+        self.context.set_timer_in(self.context.settings.maintenance_ms(), Deadline::Maintenance);
         if self.membership.watches_shards(&self.context) {
             self.context.set_timer(self.context.now.at, Deadline::ShardProbe);
         }
         if self.context.me == ShardId(0) {
-            let balance_ms = self
-                .context
-                .settings
-                .unsigned(setting!("leader.imbalance.check.interval.seconds"))
-                .saturating_mul(1000);
-            self.context.set_timer(self.context.now.at.plus_ms(balance_ms.max(1000)), Deadline::Balance);
+            let balance_seconds = self.context.settings.unsigned(setting!("leader.imbalance.check.interval.seconds"));
+            self.context.set_timer_in(balance_seconds.max(1).saturating_mul(1000), Deadline::Balance);
             self.context.set_timer(self.context.now.at, Deadline::Tokens);
             self.context.set_timer(self.context.now.at, Deadline::Backup);
-            self.context.set_timer(self.context.now.at.plus_ms(balancer::TICK_MS), Deadline::Balancer);
-            self.context
-                .set_timer(self.context.now.at.plus_ms(self.context.settings.checkpoint_ms()), Deadline::Checkpoint);
+            self.context.set_timer_in(balancer::TICK_MS, Deadline::Balancer);
+            self.context.set_timer_in(self.context.settings.checkpoint_ms(), Deadline::Checkpoint);
             self.membership.note_failures(self.replicas.directories.failed_ids());
             self.membership.note_stored_joining(self.checkpoints.stored_joining());
             self.membership.started(&mut self.context);

@@ -96,7 +96,7 @@ impl Shard {
             self.context.log(Level::Info, format!("waiting to reserve this node's stop: {reason}"));
             *logged = reason;
         }
-        self.context.set_timer(self.context.now.at.plus_ms(RETRY_MS), Deadline::ReserveStop);
+        self.context.set_timer_in(RETRY_MS, Deadline::ReserveStop);
     }
 
     fn end_phase(&mut self) {

@@ -333,9 +333,8 @@ impl Shares {
         if awaits_records && !std::mem::replace(&mut hosted.is_watching, true) {
             replica.watch(replica::Isolation::HighWatermark, id.0);
         }
-        if let Some(at) = hosted.next_deadline(now).filter(|at| hosted.timer.is_none_or(|planned| *at < planned)) {
-            context.reset_timer(&mut hosted.timer, at, Deadline::Share(Timer(id.0)));
-        }
+        let next = hosted.next_deadline(now);
+        context.set_timer_by(&mut hosted.timer, next, Deadline::Share(Timer(id.0)));
         let bytes = hosted.bytes();
         self.memory.resize(self.memory.bytes() - std::mem::replace(&mut hosted.counted_bytes, bytes) + bytes);
         woken.into_iter().for_each(|waiter| self.wake(context, waiter, Outcome::Changed));

@@ -6,7 +6,7 @@
 use super::hosted::Hosted;
 use super::{HostedId, Shares};
 use crate::context::Context;
-use crate::interface::delayed::{Wait, Waiting};
+use crate::interface::delayed::Wait;
 use crate::interface::operation::{Outcome, ReplyTo};
 use crate::interface::share::{Member, SessionId, Wakeup};
 use crate::replicas::Replicas;
@@ -40,8 +40,7 @@ impl Shares {
         if ids.is_empty() {
             return Ready(Outcome::Changed);
         }
-        let number = context.next_id();
-        context.waits.insert(number, Waiting { to, wait: Wait::Share });
+        let number = context.begin_wait(to, Wait::Share);
         self.waiters.insert(number, Waiter { session, until, partitions: ids.clone() });
         for id in ids {
             if let Some(hosted) = self.hosted.get_mut(&id) {
@@ -59,9 +58,7 @@ impl Shares {
 
     pub(super) fn wake(&mut self, context: &mut Context, number: u64, outcome: Outcome) {
         self.remove_waiter(number);
-        if let Some(waiting) = context.waits.take(number) {
-            context.done.push((waiting.to, outcome));
-        }
+        context.end_wait(number, outcome);
     }
 
     /// A fetch of a session that has ended must not acquire records.

@@ -9,7 +9,7 @@ mod memory;
 
 use crate::context::{Context, Deadline};
 use crate::interface::Level;
-use crate::interface::delayed::{Wait, Waiting};
+use crate::interface::delayed::Wait;
 use crate::interface::operation::{Outcome, ReplyTo};
 use crate::replicas::Replicas;
 use batches::append_batch;
@@ -122,8 +122,7 @@ impl<M: HostedCoordinator> Host<M> {
             State::Broken => return Ready(Outcome::refused(ErrorCode::COORDINATOR_NOT_AVAILABLE, "")),
         }
         let hosted = self.hosted.get_mut(&partition).expect("it was found above");
-        let token = context.next_id();
-        context.waits.insert(token, Waiting { to, wait: Wait::Coordinator });
+        let token = context.begin_wait(to, Wait::Coordinator);
         let decision = hosted.machine.decide(context.now, token, command);
         self.carry_out(context, replicas, partition, decision);
         context.take_done(to)
@@ -341,18 +340,14 @@ impl<M: HostedCoordinator> Host<M> {
 
     fn send_replies(&mut self, context: &mut Context, replies: Vec<(Token, M::Reply)>) {
         for (token, reply) in replies {
-            if let Some(waiting) = context.waits.take(token) {
-                context.done.push((waiting.to, M::outcome(reply)));
-            }
+            context.end_wait(token, M::outcome(reply));
         }
     }
 
     /// Sets the timer for the machine's `next_wake`.
     pub(super) fn schedule(&mut self, context: &mut Context, partition: PartitionIndex) {
         let next = self.hosted.get(&partition).and_then(|hosted| hosted.machine.next_wake());
-        if let Some(at) = next.filter(|at| self.wake.is_none_or(|wake| *at < wake)) {
-            context.reset_timer(&mut self.wake, at, M::DUE);
-        }
+        context.set_timer_by(&mut self.wake, next, M::DUE);
     }
 
     /// Runs the timeouts that are due.

@@ -35,7 +35,7 @@ impl Pruning {
             return;
         };
         if self.waiting.is_empty() {
-            context.set_timer(context.now.at.plus_ms(FLUSH_POLL_MS), Deadline::ShareState(Timer::Prune));
+            context.set_timer_in(FLUSH_POLL_MS, Deadline::ShareState(Timer::Prune));
         }
         self.waiting.entry(partition).or_insert(Waiting { before, end });
         replica.request_sync();
@@ -60,7 +60,7 @@ impl Pruning {
             !is_flushed
         });
         if !self.waiting.is_empty() {
-            context.set_timer(context.now.at.plus_ms(FLUSH_POLL_MS), Deadline::ShareState(Timer::Prune));
+            context.set_timer_in(FLUSH_POLL_MS, Deadline::ShareState(Timer::Prune));
         }
         flushed
     }

@@ -114,8 +114,8 @@ impl Replicas {
                 "timed out confirming leadership with the controller",
             ));
         }
-        let (waiter, again_at) = (context.next_id(), context.now.at.plus_ms(LEADERSHIP_POLL_MS));
-        context.waits.insert(waiter, Waiting { to, wait: Wait::Leadership { partition, read, until, again_at } });
+        let again_at = context.now.at.plus_ms(LEADERSHIP_POLL_MS);
+        let waiter = context.begin_wait(to, Wait::Leadership { partition, read, until, again_at });
         context.set_timer(again_at, Deadline::Waiter(waiter));
         Pending
     }
@@ -151,9 +151,8 @@ pub(super) fn warm(
     pieces: Vec<log::FileRange>,
     to: ReplyTo,
 ) -> Poll<Outcome> {
-    let waiter = context.next_id();
-    context.start_job(JobFor::Warm { waiter }, Job::Warm(pieces.clone()));
-    context.waits.insert(waiter, Waiting { to, wait: Wait::Warm { partition, pieces } });
+    let waiter = context.begin_wait(to, Wait::Warm { partition, pieces: pieces.clone() });
+    context.start_job(JobFor::Warm { waiter }, Job::Warm(pieces));
     Pending
 }
 

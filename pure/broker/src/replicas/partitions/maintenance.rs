@@ -5,7 +5,7 @@ use crate::context::{Context, Deadline};
 use crate::interface::job::{Job, JobFor};
 use crate::replicas::{Event, Replicas};
 use log::{CleanProgress, Disk, DynDisk};
-use types::{Instant, Offset, TopicPartition};
+use types::{Offset, TopicPartition};
 
 /// The longest interval between two maintenance runs of an active partition.
 const FLUSH_AFTER_MS: u64 = 1000;
@@ -41,13 +41,7 @@ impl Replicas {
     fn flush_within(&mut self, context: &mut Context, ms: u64) {
         let at = if ms < FLUSH_AFTER_MS { context.now.at.plus_ms(ms) } else { context.next_period(ms) };
         self.work.next_round_at = Some(self.work.next_round_at.map_or(at, |earlier| earlier.min(at)));
-        self.take_turn_by(context, at);
-    }
-
-    fn take_turn_by(&mut self, context: &mut Context, at: Instant) {
-        if self.work.flush_at.is_none_or(|earlier| at < earlier) {
-            context.reset_timer(&mut self.work.flush_at, at, Deadline::Flush);
-        }
+        context.set_timer_by(&mut self.work.flush_at, at, Deadline::Flush);
     }
 
     /// Sets the maintenance timers. Called after each input.
@@ -56,9 +50,7 @@ impl Replicas {
             self.flush_within(context, FLUSH_AFTER_MS);
         }
         let next = self.table.schedule.next_deadline().map(|at| at.max(context.now.at.plus_ms(TURN_MS)));
-        if let Some(at) = next.filter(|at| self.work.quiescent_at.is_none_or(|planned| *at < planned)) {
-            context.reset_timer(&mut self.work.quiescent_at, at, Deadline::Quiescent);
-        }
+        context.set_timer_by(&mut self.work.quiescent_at, next, Deadline::Quiescent);
     }
 
     pub(crate) fn maintain_active(&mut self, context: &mut Context) {
@@ -69,9 +61,8 @@ impl Replicas {
         let active = self.table.schedule.take_active();
         self.maintain(context, &active);
         let soonest = context.now.at.plus_ms(TURN_MS);
-        if let Some(at) = self.table.schedule.is_in_round().then_some(soonest).or(self.work.next_round_at) {
-            self.take_turn_by(context, at.max(soonest));
-        }
+        let next = self.table.schedule.is_in_round().then_some(soonest).or(self.work.next_round_at);
+        context.set_timer_by(&mut self.work.flush_at, next.map(|at| at.max(soonest)), Deadline::Flush);
     }
 
     pub(crate) fn maintain_due(&mut self, context: &mut Context) {
@@ -102,8 +93,7 @@ impl Replicas {
         self.table.schedule.check_clock(context.now);
         // The interval may be set below the usual one of active partitions.
         self.flush_within(context, 0);
-        let at = context.now.at.plus_ms(context.settings.maintenance_ms());
-        context.set_timer(at, Deadline::Maintenance);
+        context.set_timer_in(context.settings.maintenance_ms(), Deadline::Maintenance);
     }
 
     pub(super) fn tick_partition(&mut self, context: &mut Context, partition: TopicPartition) {

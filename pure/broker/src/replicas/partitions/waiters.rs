@@ -63,7 +63,7 @@ impl Replicas {
         let discards = self.table.replica(partition).map(replica::Replica::take_discards).unwrap_or_default();
         for discard in &discards {
             let level = if discard.is_routine() { Level::Debug } else { Level::Info };
-            context.log_about(context.about(partition), level, format!("{}: {discard}", context.title(partition)));
+            context.log_partition(partition, level, format!("{}: {discard}", context.title(partition)));
         }
         self.checkpoint_start(partition);
         if discards.iter().any(|discard| !discard.is_routine() && !discard.is_requested()) {
@@ -137,11 +137,9 @@ impl Replicas {
         if durable >= start {
             return Ready(listed);
         }
-        let waiter = context.next_id();
+        let waiter = context.begin_wait(to, Wait::DurableStart { partition, start, listed: Box::new(listed), until });
         replica.watch(Isolation::HighWatermark, waiter);
-        let wait = Wait::DurableStart { partition, start, listed: Box::new(listed), until };
         context.set_timer(until, Deadline::Waiter(waiter));
-        context.waits.insert(waiter, Waiting { to, wait });
         self.checkpoint_start(partition);
         Pending
     }
@@ -246,8 +244,7 @@ pub(super) fn await_log_start(
     if context.now.at >= until {
         return Ready(Outcome::refused(ErrorCode::REQUEST_TIMED_OUT, "timed out waiting for the followers to delete"));
     }
-    let waiter = context.next_id();
+    let waiter = context.begin_wait(to, Wait::LogStart { partition, offset, until });
     context.set_timer(context.now.at.plus_ms(LOG_START_POLL_MS).min(until), Deadline::Waiter(waiter));
-    context.waits.insert(waiter, Waiting { to, wait: Wait::LogStart { partition, offset, until } });
     Pending
 }

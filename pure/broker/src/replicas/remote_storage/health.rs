@@ -40,7 +40,7 @@ pub(super) fn log_problem(context: &mut Context, kind: ProblemKind, partition: T
         | ProblemKind::Deletion => Level::Debug,
     };
     let text = format!("{} {}: {message}", describe(kind).1, context.title(partition));
-    context.log_about(context.about(partition), level, text);
+    context.log_partition(partition, level, text);
 }
 
 impl RemoteStorage {

@@ -136,7 +136,7 @@ impl Replicas {
             let text = format!(
                 "{title}: continuing at offset {local_start}{role}; the records from offset {start} on are in remote storage"
             );
-            context.log_about(context.about(partition), Level::Info, text);
+            context.log_partition(partition, Level::Info, text);
             self.events.push(Event::MayFetch(partition));
         }
         if needs.leadership && self.remote.as_mut().is_some_and(|remote| remote.elected.remove(&partition)) {
@@ -214,8 +214,6 @@ impl Replicas {
             health::log_problem(context, kind, partition, &message);
         }
         let next = remote.manager.next_wake(now.at).map(|at| at.max(now.at.plus_ms(TURN_MS)));
-        if let Some(at) = next.filter(|at| remote.wake_at.is_none_or(|planned| *at < planned)) {
-            context.reset_timer(&mut remote.wake_at, at, Deadline::Remote);
-        }
+        context.set_timer_by(&mut remote.wake_at, next, Deadline::Remote);
     }
 }

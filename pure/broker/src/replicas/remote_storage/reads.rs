@@ -65,9 +65,8 @@ impl Replicas {
         until: Instant,
         to: ReplyTo,
     ) -> Poll<Outcome> {
-        let waiter = context.next_id();
+        let waiter = context.begin_wait(to, Wait::Remote { partition, op, until });
         self.work.remote_waiters.insert((partition, waiter));
-        context.waits.insert(waiter, Waiting { to, wait: Wait::Remote { partition, op, until } });
         context.set_timer(until, Deadline::Waiter(waiter));
         Pending
     }
@@ -106,7 +105,7 @@ impl Replicas {
             let text = format!(
                 "deleted offsets {first} to {last} of {title} before their upload, so they cannot be undeleted"
             );
-            context.log_about(context.about(partition), Level::Warn, text);
+            context.log_partition(partition, Level::Warn, text);
         }
         if let (Some(remote), Ok(start)) = (&mut self.remote, &deleted) {
             remote.manager.note_deletion(context.now, partition, *start);

@@ -108,10 +108,8 @@ impl Replicas {
             }
             _ => RETRY_MS,
         };
-        let (at, reports) = (context.now.at.plus_ms(after_ms), &mut self.repairs.reports);
-        if reports.repeat_at.is_none_or(|planned| at < planned) {
-            context.reset_timer(&mut reports.repeat_at, at, Deadline::LogReports);
-        }
+        let at = context.now.at.plus_ms(after_ms);
+        context.set_timer_by(&mut self.repairs.reports.repeat_at, at, Deadline::LogReports);
     }
 
     fn adopt_start(&mut self, context: &mut Context, partition: TopicPartition, (epoch, start): (LeaderEpoch, Offset)) {

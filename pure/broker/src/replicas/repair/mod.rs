@@ -174,7 +174,7 @@ impl Replicas {
             _ => (Level::Info, "is repaired"),
         };
         context.metrics.repairs.repairs += 1;
-        context.log_about(context.about(partition), level, format!("{} {outcome}", context.title(partition)));
+        context.log_partition(partition, level, format!("{} {outcome}", context.title(partition)));
     }
 
     /// Closes the log for a repair once the operator has given its damage up, or another replica has the records.
@@ -266,9 +266,7 @@ impl Replicas {
             (repair.stage, repair.waits_for) = (Stage::Waiting, Some(why));
             repair.plan.end_round();
         }
-        if self.repairs.retry_at.is_none() {
-            context.reset_timer(&mut self.repairs.retry_at, context.now.at.plus_ms(RETRY_MS), Deadline::Repairs);
-        }
+        context.set_timer_by(&mut self.repairs.retry_at, context.now.at.plus_ms(RETRY_MS), Deadline::Repairs);
     }
 
     pub(crate) fn on_peer_response(
@@ -317,7 +315,7 @@ impl Replicas {
     /// The files may have changed halfway, so the next attempt surveys them again.
     fn repair_failed(&mut self, context: &mut Context, partition: TopicPartition, error: &log::Error) {
         let text = format!("failed to repair {}: {error}", context.title(partition));
-        context.log_about(context.about(partition), Level::Error, text);
+        context.log_partition(partition, Level::Error, text);
         if let Some((repair, _)) = self.table.repairing(partition) {
             repair.plan.survey = None;
         }
@@ -346,7 +344,7 @@ impl Replicas {
                 context.title(partition),
                 row.log_start_offset
             );
-            context.log_about(context.about(partition), Level::Warn, text);
+            context.log_partition(partition, Level::Warn, text);
         }
         self.load_again(context, CheckpointRow { log_start_offset, freshness: Freshness::Running, ..row }, None);
     }

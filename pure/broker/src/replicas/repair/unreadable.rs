@@ -54,7 +54,7 @@ impl Repairs {
         let before = self.unreadable.remove(&partition);
         self.unreadable.extend((count > 0).then_some((partition, count)));
         let Some(text) = self.describe_unreadable(context, table, partition) else { return false };
-        context.log_about(context.about(partition), Level::Error, text);
+        context.log_partition(partition, Level::Error, text);
         context.checkpoint_soon();
         before != Some(count)
     }

@@ -126,12 +126,6 @@ impl SchemaValidation {
         (!self.queues.is_empty() || self.topics.contains_key(&partition.topic))
             && matches!(op, PartitionOp::Produce { claim: Claim::None | Claim::Unverified(_), .. })
     }
-
-    fn plan_expiry(&mut self, context: &mut Context, at: Instant) {
-        if self.expires_at.is_none_or(|planned| at < planned) {
-            context.reset_timer(&mut self.expires_at, at, Deadline::SchemaValidation);
-        }
-    }
 }
 
 impl Replicas {
@@ -216,7 +210,7 @@ impl Replicas {
             return self.conclude(context, append, Verdict::Retry(reason));
         }
         self.backpressure.held.add(append.to, Held::of(&append.records, append.acknowledge));
-        self.schemas.plan_expiry(context, append.until);
+        context.set_timer_by(&mut self.schemas.expires_at, append.until, Deadline::SchemaValidation);
         if append.progress.is_some() {
             self.schemas.slices.enqueue(context, append.key());
         }
@@ -297,7 +291,7 @@ impl Replicas {
             }
             if let Some(first) = queue.front() {
                 if first.progress.is_none() {
-                    self.schemas.plan_expiry(context, first.until);
+                    context.set_timer_by(&mut self.schemas.expires_at, first.until, Deadline::SchemaValidation);
                 } else if is_due {
                     self.schemas.slices.enqueue(context, key);
                 }

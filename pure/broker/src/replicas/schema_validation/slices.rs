@@ -41,7 +41,7 @@ impl Slices {
     pub fn on_timer(&mut self, context: &mut Context) -> Option<QueueKey> {
         if let Phase::Running { since } = std::mem::take(&mut self.phase) {
             let pause_ms = (context.now.at.ms_since(since) / 2).clamp(1, PAUSE_MS_MAX);
-            context.set_timer(context.now.at.plus_ms(pause_ms), Deadline::ValidationSlice);
+            context.set_timer_in(pause_ms, Deadline::ValidationSlice);
             self.phase = Phase::Pausing;
             return None;
         }
@@ -52,6 +52,6 @@ impl Slices {
 
     fn begin(&mut self, context: &mut Context) {
         self.phase = Phase::Running { since: context.now.at };
-        context.set_timer(context.now.at.plus_ms(1), Deadline::ValidationSlice);
+        context.set_timer_in(1, Deadline::ValidationSlice);
     }
 }

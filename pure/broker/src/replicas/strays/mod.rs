@@ -78,7 +78,7 @@ impl Strays {
         self.found.insert(place, partition);
         if partition.is_some() && self.pass.is_none() {
             self.pass = Some(Pass::default());
-            context.set_timer(context.now.at.plus_ms(PASS_MS), Deadline::Strays);
+            context.set_timer_in(PASS_MS, Deadline::Strays);
         }
     }
 

@@ -94,7 +94,7 @@ impl Strays {
         let Some((place, partition, state)) = next else {
             if self.found.values().any(Option::is_some) {
                 self.pass = Some(Pass::default());
-                context.set_timer(context.now.at.plus_ms(PASS_MS), Deadline::Strays);
+                context.set_timer_in(PASS_MS, Deadline::Strays);
             }
             return;
         };
@@ -144,7 +144,7 @@ impl Strays {
                 0
             }
         };
-        context.set_timer(context.now.at.plus_ms(pause_ms), Deadline::Strays);
+        context.set_timer_in(pause_ms, Deadline::Strays);
     }
 
     fn current(&mut self) -> Option<&mut Check> {
@@ -163,7 +163,7 @@ impl Strays {
 
     fn end_check(&mut self, context: &mut Context, pause_ms: u64) {
         self.pass.iter_mut().for_each(|pass| pass.check = None);
-        context.set_timer(context.now.at.plus_ms(pause_ms), Deadline::Strays);
+        context.set_timer_in(pause_ms, Deadline::Strays);
     }
 }
 
