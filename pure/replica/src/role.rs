@@ -132,10 +132,7 @@ impl<D: Disk> Replica<D> {
 
     #[must_use]
     pub fn is_leader(&self) -> bool {
-        match self.role {
-            Role::Leader(_) => true,
-            Role::Follower(_) => false,
-        }
+        matches!(self.role, Role::Leader(_))
     }
 
     /// When this replica became the leader of the current epoch.

@@ -5,7 +5,8 @@ use bytes::{Bytes, BytesMut};
 use std::fmt;
 use types::Text;
 use types::codec::{Reader, TaggedFields};
-use wire::{ApiKey, ApiVersionsRequest, Call, RequestHeader, ResponseHeader};
+use wire::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
+use wire::{ApiKey, ApiVersionsRequest, Call, ListOffsetsRequest, RequestHeader, ResponseHeader};
 
 /// The address of a node.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -32,6 +33,23 @@ pub(crate) fn software_request(unknown_tagged_fields: TaggedFields) -> ApiVersio
         unknown_tagged_fields,
         ..Default::default()
     }
+}
+
+/// A consumer's ListOffsets request for the high watermarks of partitions, given by topic name and index.
+pub(crate) fn latest_offsets_request(partitions: &[(Text, i32)]) -> ListOffsetsRequest {
+    const LATEST: i64 = -1;
+    let partition = |(_, partition_index): &(Text, i32)| ListOffsetsPartition {
+        partition_index: *partition_index,
+        timestamp: LATEST,
+        ..Default::default()
+    };
+    let topic = |partitions: &[(Text, i32)]| ListOffsetsTopic {
+        name: partitions[0].0.clone(),
+        partitions: partitions.iter().map(partition).collect(),
+        ..Default::default()
+    };
+    let topics = partitions.chunk_by(|a, b| a.0 == b.0).map(topic).collect();
+    ListOffsetsRequest { replica_id: -1, topics, ..Default::default() }
 }
 
 /// The tagged field of a Fetch partition with which a follower reports a full disk. Apache Kafka ignores it.

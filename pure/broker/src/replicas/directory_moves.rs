@@ -310,7 +310,7 @@ impl Replicas {
         self.step_move(context, partition);
     }
 
-    pub(super) fn move_checkpointed(&mut self, context: &mut Context, partition: TopicPartition, id: u64) {
+    pub(crate) fn move_checkpointed(&mut self, context: &mut Context, partition: TopicPartition, id: u64) {
         if let Some((_, moving)) = self.table.moving(partition).filter(|(_, moving)| moving.id == id) {
             moving.stage = Stage::Checkpointed;
             self.step_move(context, partition);

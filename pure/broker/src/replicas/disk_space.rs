@@ -64,9 +64,7 @@ impl DiskSpace {
         if self.low_space.is_empty() {
             return None;
         }
-        let state = context.image.partition(partition)?;
-        let at = state.replicas.iter().position(|replica| *replica == context.node.id)?;
-        let path = self.low_space.get(state.directories.get(at)?)?;
+        let path = self.low_space.get(&context.image.partition(partition)?.directory(context.node.id)?)?;
         Some(format!("log directory {path} is nearly full: delete data, add disk space, or lower {SETTING}"))
     }
 

@@ -374,7 +374,7 @@ impl Replicas {
     }
 
     /// Starts a replica again that the operator has given up.
-    pub(super) fn restart_given_up(&mut self, context: &mut Context, partition: TopicPartition) {
+    pub(crate) fn restart_given_up(&mut self, context: &mut Context, partition: TopicPartition) {
         if self.table.cause(partition) == Some(Cause::Missing(Missing::GivenUp))
             && let Some((topic, _, State::Offline(offline))) = self.table.remove(partition)
         {

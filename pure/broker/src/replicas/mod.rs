@@ -107,7 +107,7 @@ pub(crate) enum Event {
     Fired { waiter: u64, code: ErrorCode },
     /// A log directory went offline.
     DirectoryFailed(usize),
-    /// The partition or its move needs a checkpoint. `checkpointed` must follow it.
+    /// The partition or its move needs a checkpoint. `restart_given_up` or `move_checkpointed` must follow it.
     AwaitsCheckpoint { partition: TopicPartition, move_id: Option<u64> },
     /// After the next checkpoint, the replica reports this log start offset, and the segments below it are deleted.
     AwaitsStartCheckpoint { partition: TopicPartition, start: types::Offset },
@@ -210,14 +210,6 @@ impl Replicas {
 
     pub fn await_start_checkpoint(&mut self, partition: TopicPartition, start: types::Offset) {
         self.events.push(Event::AwaitsStartCheckpoint { partition, start });
-    }
-
-    /// Continues after `Event::AwaitsCheckpoint`.
-    pub fn checkpointed(&mut self, context: &mut Context, partition: TopicPartition, move_id: Option<u64>) {
-        match move_id {
-            Some(id) => self.move_checkpointed(context, partition, id),
-            None => self.restart_given_up(context, partition),
-        }
     }
 
     /// The health issues of this shard's replicas.

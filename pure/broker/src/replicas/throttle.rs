@@ -78,14 +78,6 @@ impl Throttle {
             self.window.add(now, bytes);
         }
     }
-
-    fn set(&mut self, now: Instant, rate: u64, candidates: Vec<Candidate>, all_lagging: u64) {
-        let lagging = candidates.iter().filter(|candidate| candidate.lags).count() as u64;
-        let share = scale(rate, lagging, all_lagging.max(1));
-        self.window.rebase(now, share);
-        self.rate = Some(share);
-        self.replicas = candidates.into_iter().map(|candidate| candidate.partition).collect();
-    }
 }
 
 /// Limits the controller's moves to this shard. Each has its own share, because the fetcher that asks most often would
@@ -231,13 +223,6 @@ fn scale(value: u64, numerator: u64, denominator: u64) -> u64 {
     u64::try_from(u128::from(value) * u128::from(numerator) / u128::from(denominator)).unwrap_or(u64::MAX)
 }
 
-/// A throttled replica.
-struct Candidate {
-    partition: TopicPartition,
-    /// A replica is out of sync, so the partition gets a share of the rate.
-    lags: bool,
-}
-
 impl Throttles {
     /// Recomputes the throttles after a change of the image or the settings.
     pub fn configure(&mut self, context: &Context) {
@@ -278,7 +263,10 @@ impl Throttles {
         for (throttle, found) in [(&mut self.leader, leader), (&mut self.follower, follower)] {
             (throttle.window.sample_ms, throttle.window.count) = samples;
             match found {
-                Some((rate, candidates, lagging)) => throttle.set(context.now.at, rate, candidates, lagging),
+                Some((share, replicas)) => {
+                    throttle.window.rebase(context.now.at, share);
+                    (throttle.rate, throttle.replicas) = (Some(share), replicas);
+                }
                 None => *throttle = Throttle::default(),
             }
         }
@@ -317,19 +305,19 @@ fn samples(context: &Context, seconds: Setting<i64>, count: Setting<i64>) -> (u6
     (size_ms, usize::try_from(count).unwrap_or(usize::MAX))
 }
 
-/// The broker's rate, this shard's throttled replicas, and the number of lagging ones on all shards. `None` if
-/// nothing is throttled. `role` returns whether a partition lags, or `None` if it does not count.
+/// This shard's share of the broker's rate, and its throttled replicas. `None` if nothing is throttled. `role` returns whether a
+/// partition has a replica out of sync, and so gets a share, or `None` if it does not count.
 fn throttled(
     context: &Context,
     rate: Setting<i64>,
     replicas: &str,
     role: impl Fn(&Partition) -> Option<bool>,
-) -> Option<(u64, Vec<Candidate>, u64)> {
+) -> Option<(u64, BTreeSet<TopicPartition>)> {
     let (rate, image) = (context.settings.unsigned(rate), &context.image);
     if rate == UNLIMITED {
         return None;
     }
-    let (mut found, mut lagging) = (Vec::new(), 0);
+    let (mut found, mut lagging_here, mut lagging) = (BTreeSet::new(), 0, 0_u64);
     for (resource, set) in image.configured().filter(|(resource, _)| resource.kind == ResourceKind::Topic) {
         let listed = ThrottledReplicas::of(set, replicas);
         let Some(topic) = image.topic_by_name(&resource.name).filter(|_| listed != ThrottledReplicas::None) else {
@@ -342,11 +330,12 @@ fn throttled(
             let partition = TopicPartition { topic: topic.id, partition: index };
             lagging += u64::from(lags);
             if context.shard_of(partition) == context.me {
-                found.push(Candidate { partition, lags });
+                found.insert(partition);
+                lagging_here += u64::from(lags);
             }
         }
     }
-    (!found.is_empty() || lagging > 0).then_some((rate, found, lagging))
+    (!found.is_empty() || lagging > 0).then_some((scale(rate, lagging_here, lagging.max(1)), found))
 }
 
 /// The rate of each of the controller's moves to this shard.

@@ -19,7 +19,9 @@ impl Shard {
                 replicas::Event::Follows { partition, leader: Some(leader) } => {
                     self.replication.follow(&self.context, &mut self.replicas, partition, leader)
                 }
-                replicas::Event::Follows { partition, leader: None } => self.replication.stop_following(partition),
+                replicas::Event::Follows { partition, leader: None } => {
+                    self.replication.stop_following(partition, None)
+                }
                 replicas::Event::MayFetch(partition) => self.replication.resume_follower(&mut self.replicas, partition),
                 replicas::Event::Coordinates { partition, leads } => {
                     self.coordinators.lead(&mut self.context, &mut self.replicas, partition, leads)
@@ -43,7 +45,13 @@ impl Shard {
                         shard.replicas.purge_checkpointed(&mut shard.context, partition);
                     });
                 }
-                replicas::Event::AwaitsCheckpoint { partition, move_id } => self.await_checkpoint(partition, move_id),
+                replicas::Event::AwaitsCheckpoint { partition, move_id } => {
+                    // One that fails is repeated anyway, and must not block the replica.
+                    self.run_internal(ShardOp::AwaitCheckpoint, move |shard, _| match move_id {
+                        Some(id) => shard.replicas.move_checkpointed(&mut shard.context, partition, id),
+                        None => shard.replicas.restart_given_up(&mut shard.context, partition),
+                    });
+                }
                 replicas::Event::DirectoryFailed(directory) => {
                     self.checkpoints.directory_failed(&mut self.context, directory);
                     self.membership.note_failures(self.replicas.directories.failed_ids());

@@ -46,13 +46,6 @@ impl Shard {
         });
     }
 
-    /// Lets a replica continue after the next checkpoint. One that fails is repeated anyway, and must not block the replica.
-    pub(crate) fn await_checkpoint(&mut self, partition: TopicPartition, move_id: Option<u64>) {
-        self.run_internal(ShardOp::AwaitCheckpoint, move |shard, _| {
-            shard.replicas.checkpointed(&mut shard.context, partition, move_id);
-        });
-    }
-
     /// Refunds bytes that the leader throttle counted but that did not fit in the response to a follower.
     pub(crate) fn count_as_unsent(&mut self, unsent: Vec<(TopicPartition, u64)>) {
         if unsent.is_empty() {

@@ -3,7 +3,7 @@
 //! The broker that receives the request does this, because a dedicated controller has no connections to brokers.
 
 use crate::interface::operation::{Outcome, PartitionOp, ShardOp};
-use crate::interface::rpc::{Rpc, RpcChannel, UPLOAD_TAG};
+use crate::interface::rpc::{Rpc, RpcChannel, UPLOAD_TAG, latest_offsets_request};
 use crate::interface::{ConnId, Level};
 use crate::requests::SlotId;
 use crate::requests::calls::Until;
@@ -16,14 +16,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use types::{Instant, NodeId, TopicPartition};
 use wire::ListOffsetsRequest;
-use wire::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
 
 const RETRY_MS: u64 = 200;
 /// How long after the deadline a leader's response may arrive.
 const RESPONSE_MS: u64 = 500;
 /// The first with a timeout.
 const LIST_OFFSETS_VERSION: i16 = 10;
-const LATEST: i64 = -1;
 
 /// Each outstanding call holds a reference, and the last one releases the request.
 struct HeldRequest {
@@ -143,18 +141,9 @@ impl Shard {
 }
 
 fn upload_request(image: &metadata::Image, partitions: &[TopicPartition], wait_ms: u64) -> ListOffsetsRequest {
-    let partition = |it: &TopicPartition| ListOffsetsPartition {
-        partition_index: it.partition.0,
-        timestamp: LATEST,
-        ..Default::default()
-    };
-    let topic = |own: &[TopicPartition]| {
-        let name = image.topic(own[0].topic)?.name.clone();
-        Some(ListOffsetsTopic { name, partitions: own.iter().map(partition).collect(), ..Default::default() })
-    };
-    let topics = partitions.chunk_by(|one, next| one.topic == next.topic).filter_map(topic).collect();
-    let timeout_ms = wait_ms.try_into().unwrap_or(i32::MAX);
-    let mut request = ListOffsetsRequest { replica_id: -1, topics, timeout_ms, ..Default::default() };
+    let named = partitions.iter().filter_map(|it| Some((image.topic(it.topic)?.name.clone(), it.partition.0)));
+    let mut request = latest_offsets_request(&Vec::from_iter(named));
+    request.timeout_ms = wait_ms.try_into().unwrap_or(i32::MAX);
     request.unknown_tagged_fields.push(UPLOAD_TAG, Bytes::new());
     request
 }

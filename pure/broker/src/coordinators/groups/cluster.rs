@@ -1,6 +1,5 @@
 //! The group coordinators' view of the metadata image and the broker's settings.
 
-use super::{consumer_config, share_config, streams_config};
 use coordinator::group::cluster::{Cluster, ClusterChange, Topic};
 use coordinator::group::{consumer, share, streams};
 use metadata::config::{GroupConfig, Settings};
@@ -49,16 +48,53 @@ impl Cluster for Snapshot {
     }
 
     fn consumer_config(&self, group: &str) -> consumer::Config {
-        consumer_config::of(&self.settings, &self.group_config(group))
+        let (settings, group) = (&self.settings, self.group_config(group));
+        let policy = settings.get(setting!("group.consumer.migration.policy"));
+        let allows = |direction: &str| {
+            policy
+                .is_some_and(|policy| [direction, "bidirectional"].iter().any(|name| policy.eq_ignore_ascii_case(name)))
+        };
+        consumer::Config {
+            session_timeout_ms: ms(group.consumer.session_timeout_ms),
+            heartbeat_interval_ms: ms(group.consumer.heartbeat_interval_ms),
+            assignment_interval_ms: ms(group.consumer.assignment_interval_ms),
+            max_size: usize::try_from(settings.get(setting!("group.consumer.max.size"))).unwrap_or(usize::MAX),
+            assignors: settings.consumer_assignors().into_iter().filter_map(consumer::Assignor::named).collect(),
+            can_upgrade: allows("upgrade"),
+            can_downgrade: allows("downgrade"),
+            regex_refresh_interval_ms: settings.get(setting!("group.consumer.regex.refresh.interval.ms")),
+        }
     }
 
     fn share_config(&self, group: &str) -> share::Config {
-        share_config::of(&self.settings, &self.group_config(group))
+        let (settings, group) = (&self.settings, self.group_config(group));
+        share::Config {
+            session_timeout_ms: ms(group.share.session_timeout_ms),
+            heartbeat_interval_ms: ms(group.share.heartbeat_interval_ms),
+            assignment_interval_ms: ms(group.share.assignment_interval_ms),
+            max_size: usize::try_from(settings.get(setting!("group.share.max.size"))).unwrap_or(usize::MAX),
+            initialize_retry_interval_ms: ms(settings.get(setting!("group.share.initialize.retry.interval.ms"))),
+        }
     }
 
     fn streams_config(&self, group: &str) -> streams::Config {
-        streams_config::of(&self.settings, &self.group_config(group))
+        let (settings, group) = (&self.settings, self.group_config(group));
+        streams::Config {
+            session_timeout_ms: ms(group.streams.session_timeout_ms),
+            heartbeat_interval_ms: ms(group.streams.heartbeat_interval_ms),
+            assignment_interval_ms: ms(group.streams.assignment_interval_ms),
+            initial_rebalance_delay_ms: ms(group.initial_rebalance_delay_ms),
+            standby_replicas: group.standby_replicas as usize,
+            rack_aware_tags: group.rack_aware_tags.clone(),
+            task_offset_interval_ms: ms(group.task_offset_interval_ms),
+            acceptable_recovery_lag: group.acceptable_recovery_lag,
+            max_size: usize::try_from(settings.get(setting!("group.streams.max.size"))).unwrap_or(usize::MAX),
+        }
     }
+}
+
+fn ms(value: impl TryInto<i32>) -> i32 {
+    value.try_into().unwrap_or(i32::MAX)
 }
 
 fn topic(topic: &metadata::Topic) -> Topic {

@@ -1,9 +1,6 @@
 //! The group coordinators of one shard: one for each partition of `__consumer_offsets` that it leads.
 
 mod cluster;
-mod consumer_config;
-mod share_config;
-mod streams_config;
 
 use crate::context::{Context, Deadline};
 use crate::coordinators::host::{Host, HostedCoordinator, partition_of, place};

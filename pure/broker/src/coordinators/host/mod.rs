@@ -108,7 +108,7 @@ impl<M: HostedCoordinator> Host<M> {
         command: M::Command,
         to: ReplyTo,
     ) -> Poll<Outcome> {
-        let Some(hosted) = self.hosted.get(&partition) else {
+        let Some(hosted) = self.hosted.get_mut(&partition) else {
             // If this node leads the partition, its log is still being opened.
             let code = match leader_of::<M>(context, partition) == Some(context.node.id) {
                 true => ErrorCode::COORDINATOR_LOAD_IN_PROGRESS,
@@ -121,7 +121,6 @@ impl<M: HostedCoordinator> Host<M> {
             State::Loading(_) => return Ready(Outcome::refused(ErrorCode::COORDINATOR_LOAD_IN_PROGRESS, "")),
             State::Broken => return Ready(Outcome::refused(ErrorCode::COORDINATOR_NOT_AVAILABLE, "")),
         }
-        let hosted = self.hosted.get_mut(&partition).expect("it was found above");
         let token = context.begin_wait(to, Wait::Coordinator);
         let decision = hosted.machine.decide(context.now, token, command);
         self.carry_out(context, replicas, partition, decision);
@@ -332,10 +331,9 @@ impl<M: HostedCoordinator> Host<M> {
     }
 
     fn refuse_replies(&mut self, context: &mut Context, replies: Vec<(Token, M::Reply)>, code: ErrorCode) {
-        self.send_replies(
-            context,
-            replies.into_iter().map(|(token, reply)| (token, M::refused(reply, code))).collect(),
-        );
+        for (token, reply) in replies {
+            context.end_wait(token, M::outcome(M::refused(reply, code)));
+        }
     }
 
     fn send_replies(&mut self, context: &mut Context, replies: Vec<(Token, M::Reply)>) {

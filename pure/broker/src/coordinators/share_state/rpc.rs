@@ -2,11 +2,12 @@
 
 use super::Call;
 use crate::context::Context;
-use crate::interface::rpc::{Address, EncodedRpc, Rpc, RpcChannel, RpcError, RpcResult, decode_result};
+use crate::interface::rpc::{
+    Address, EncodedRpc, Rpc, RpcChannel, RpcError, RpcResult, decode_result, latest_offsets_request,
+};
 use coordinator::share_state::{Failure, Op, Reply, State, StateBatch, UNKNOWN_COUNT};
 use std::collections::BTreeMap;
 use types::{ErrorCode, LeaderEpoch, Offset, PartitionIndex, Text, TopicPartition};
-use wire::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
 use wire::{
     DeleteShareGroupStateRequest, InitializeShareGroupStateRequest, ListOffsetsRequest, ReadShareGroupStateRequest,
     ReadShareGroupStateSummaryRequest, WriteShareGroupStateRequest, delete_share_group_state_request as delete,
@@ -17,7 +18,6 @@ use wire::{
 /// What a request may take beyond the coordinator's wait for the commit.
 const NETWORK_MS: u64 = 5_000;
 const LIST_OFFSETS_VERSION: i16 = 7;
-const LATEST_TIMESTAMP: i64 = -1;
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Kind {
@@ -167,19 +167,7 @@ fn decode_batch(batch: &wire::read_share_group_state_response::StateBatch) -> St
 
 /// ListOffsets for the high watermarks of distinct partitions, given by topic name.
 pub(crate) fn encode_end_offsets(context: &Context, to: &Address, partitions: &[(Text, i32)]) -> EncodedRpc {
-    let partition = |(_, partition_index): &(Text, i32)| ListOffsetsPartition {
-        partition_index: *partition_index,
-        current_leader_epoch: LeaderEpoch::NONE.0,
-        timestamp: LATEST_TIMESTAMP,
-        ..Default::default()
-    };
-    let topic = |partitions: &[(Text, i32)]| ListOffsetsTopic {
-        name: partitions[0].0.clone(),
-        partitions: partitions.iter().map(partition).collect(),
-        ..Default::default()
-    };
-    let topics = partitions.chunk_by(|a, b| a.0 == b.0).map(topic).collect();
-    encode_rpc(context, to, LIST_OFFSETS_VERSION, &ListOffsetsRequest { replica_id: -1, topics, ..Default::default() })
+    encode_rpc(context, to, LIST_OFFSETS_VERSION, &latest_offsets_request(partitions))
 }
 
 pub(crate) fn decode_end_offsets(partitions: &[(Text, i32)], response: RpcResult) -> Vec<Result<Offset, ErrorCode>> {

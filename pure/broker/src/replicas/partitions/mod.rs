@@ -13,7 +13,7 @@ use crate::interface::operation::{Claim, Outcome, PartitionOp, ReplyTo, SessionI
 use crate::replicas::Replicas;
 use log::Log;
 use record::Header;
-use replica::{Failure, Fired, Isolation, OffsetSpec};
+use replica::{Failure, Fired, Isolation, OffsetSpec, Replica};
 use std::collections::BTreeSet;
 use std::task::Poll::{self, Pending, Ready};
 use types::{ErrorCode, Instant, Offset, TopicPartition};
@@ -153,21 +153,19 @@ impl Replicas {
                 PartitionOp::ListOffset { spec: OffsetSpec::At(_), .. }
                     if replica.log().is_some_and(Log::has_remote_records) =>
                 {
-                    let until = context
-                        .now
-                        .at
-                        .plus_ms(context.settings.unsigned(setting!("remote.list.offsets.request.timeout.ms")));
-                    self.read_remote(context, partition, op, until, to)
+                    let timeout_ms = context.settings.unsigned(setting!("remote.list.offsets.request.timeout.ms"));
+                    self.read_remote(context, partition, op, context.now.at.plus_ms(timeout_ms), to)
                 }
-                PartitionOp::ListOffset { spec, isolation, .. }
-                | PartitionOp::ListSegmentOffsets { spec, isolation, .. }
-                    if let Some(log) = replica.log().filter(|log| log.durable_start_offset() < log.start_offset())
-                        && spec != OffsetSpec::Latest
-                        && isolation != Isolation::LogEnd =>
-                {
-                    let start = log.start_offset();
-                    let listed = self.perform_immediate(context, partition, op);
-                    self.release_listed(context, (partition, start), listed, to)
+                PartitionOp::ListOffset { spec, isolation, current_leader_epoch } => {
+                    let found = self.admitted(partition).list_offset(spec, isolation, current_leader_epoch);
+                    let listed = found.map_or_else(failed, Outcome::Listed);
+                    self.release_listed(context, (partition, spec, isolation), listed, to)
+                }
+                PartitionOp::ListSegmentOffsets { spec, isolation, count_max } => {
+                    let offsets =
+                        self.admitted(partition).list_segment_offsets(spec, isolation, count_max, context.now.wall);
+                    let listed = offsets.map_or_else(failed, Outcome::SegmentOffsets);
+                    self.release_listed(context, (partition, spec, isolation), listed, to)
                 }
                 PartitionOp::Produce { records, acknowledge, claim } if claim != Claim::None => {
                     self.produce_in_transaction(context, partition, (records, acknowledge, to), claim)
@@ -197,54 +195,33 @@ impl Replicas {
                 PartitionOp::Scrub(request) => {
                     Ready(self.repairs.scrub_outcome(context, &self.table, partition, request))
                 }
-                other => Ready(self.perform_immediate(context, partition, other)),
+                PartitionOp::EpochEnd { epoch, current_leader_epoch } => {
+                    let end = self.admitted(partition).offset_for_leader_epoch(epoch, current_leader_epoch);
+                    Ready(end.map_or_else(failed, |(epoch, end_offset)| Outcome::EpochEnd { epoch, end_offset }))
+                }
+                PartitionOp::Producers => {
+                    let producers = self.admitted(partition).log().into_iter().flat_map(|log| log.producers());
+                    Ready(Outcome::Producers(producers.map(|(id, producer)| (id, producer.clone())).collect()))
+                }
+                PartitionOp::Forgotten { session } => {
+                    self.admitted(partition).leave_session(context.now.at, session);
+                    Ready(Outcome::Changed)
+                }
+                PartitionOp::Unsent { bytes } => {
+                    self.admitted(partition); // It only becomes active.
+                    self.throttles.take_back(partition, bytes);
+                    Ready(Outcome::Changed)
+                }
+                PartitionOp::Salvage(_) | PartitionOp::MoveTo { .. } => {
+                    unreachable!("these do not wait for their turn")
+                }
             },
         }
     }
 
-    /// Performs the operations that complete immediately.
-    fn perform_immediate(&mut self, context: &mut Context, partition: TopicPartition, op: PartitionOp) -> Outcome {
-        let replica = self.table.replica(partition).expect("the caller has found it");
-        let outcome = match op {
-            PartitionOp::ListOffset { spec, isolation, current_leader_epoch } => {
-                replica.list_offset(spec, isolation, current_leader_epoch).map(Outcome::Listed)
-            }
-            PartitionOp::ListSegmentOffsets { spec, isolation, count_max } => {
-                replica.list_segment_offsets(spec, isolation, count_max, context.now.wall).map(Outcome::SegmentOffsets)
-            }
-            PartitionOp::EpochEnd { epoch, current_leader_epoch } => replica
-                .offset_for_leader_epoch(epoch, current_leader_epoch)
-                .map(|(epoch, end_offset)| Outcome::EpochEnd { epoch, end_offset }),
-            PartitionOp::Producers => {
-                let producers = replica.log().map(|log| log.producers().map(|(id, p)| (id, p.clone())).collect());
-                Ok(Outcome::Producers(producers.unwrap_or_default()))
-            }
-            PartitionOp::Forgotten { session } => {
-                replica.leave_session(context.now.at, session);
-                Ok(Outcome::Changed)
-            }
-            PartitionOp::Unsent { bytes } => {
-                self.throttles.take_back(partition, bytes);
-                Ok(Outcome::Changed)
-            }
-            PartitionOp::Produce { .. }
-            | PartitionOp::Mark { .. }
-            | PartitionOp::Mirror(_)
-            | PartitionOp::Deny { .. }
-            | PartitionOp::Fetch(_)
-            | PartitionOp::Warm(_)
-            | PartitionOp::FetchInSession { .. }
-            | PartitionOp::Unsubscribe { .. }
-            | PartitionOp::DeleteRecords { .. }
-            | PartitionOp::Upload { .. }
-            | PartitionOp::AwaitLogStart { .. }
-            | PartitionOp::Scrub(_)
-            | PartitionOp::Salvage(_)
-            | PartitionOp::MoveTo { .. } => {
-                unreachable!("these have their own functions")
-            }
-        };
-        outcome.unwrap_or_else(failed)
+    /// The replica that `Table::admit` has just returned. The partition becomes active.
+    fn admitted(&mut self, partition: TopicPartition) -> &mut Replica {
+        self.table.replica(partition).expect("the caller has found it")
     }
 
     /// Performs the operations that waited for a replica to be loaded or swapped.

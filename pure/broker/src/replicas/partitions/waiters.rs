@@ -2,18 +2,19 @@
 
 use crate::context::{Context, Deadline};
 use crate::interface::delayed::{Wait, Waiting};
-use crate::interface::operation::{Outcome, PartitionOp, ReplyTo};
+use crate::interface::operation::{CallId, Outcome, PartitionOp, ReplyTo};
 use crate::interface::{Level, Message};
 use crate::replicas::subscriptions::Visible;
 use crate::replicas::{Event, Replicas};
-use replica::{Fired, Isolation};
+use replica::{Fired, Isolation, OffsetSpec};
 use std::task::Poll::{self, Pending, Ready};
-use types::{ErrorCode, Instant, Offset, TopicPartition};
+use types::{ErrorCode, Instant, Offset, ShardId, TopicPartition};
 
 /// How often a DeleteRecords request checks the followers. Polling also notices a changed ISR or leader.
 const LOG_START_POLL_MS: u64 = 20;
 /// After this wait for a checkpoint, ListOffsets fails with a retriable error, so that a stalled disk does not block its connection.
 const DURABLE_START_WAIT_MS: u64 = 2_000;
+const COMMIT_TIMED_OUT: &str = "timed out waiting for the records to be committed; they may still be committed later";
 
 impl Replicas {
     /// Marks a partition that may have fired waiters, or need a sync or maintenance.
@@ -69,7 +70,7 @@ impl Replicas {
         if discards.iter().any(|discard| !discard.is_routine() && !discard.is_requested()) {
             context.checkpoint_soon();
         } else if discards.iter().any(log::Discard::is_requested) {
-            context.send_to_shard(types::ShardId(0), Message::CheckpointPaced);
+            context.send_to_shard(ShardId(0), Message::CheckpointPaced);
         }
     }
 
@@ -108,10 +109,13 @@ impl Replicas {
     pub(super) fn release_listed(
         &mut self,
         context: &mut Context,
-        (partition, start): (TopicPartition, Offset),
+        (partition, spec, isolation): (TopicPartition, OffsetSpec, Isolation),
         listed: Outcome,
         to: ReplyTo,
     ) -> Poll<Outcome> {
+        let log = self.table.log(partition).filter(|_| spec != OffsetSpec::Latest && isolation != Isolation::LogEnd);
+        let Some(log) = log.filter(|log| log.durable_start_offset() < log.start_offset()) else { return Ready(listed) };
+        let start = log.start_offset();
         let reveals_start = matches!(&listed, Outcome::Listed(found) if found.offset == start)
             || matches!(&listed, Outcome::SegmentOffsets(offsets) if offsets.contains(&start));
         if !reveals_start {
@@ -156,47 +160,39 @@ impl Replicas {
         let Some(Waiting { to, wait }) = context.waits.take(waiter) else {
             return;
         };
-        if let Wait::Remote { partition, op, until } = wait {
-            self.work.remote_waiters.remove(&(partition, waiter));
-            let outcome = self.read_remote(context, partition, op, until, to);
-            return context.reply(to, outcome);
-        }
-        if let Wait::DurableStart { partition, .. } = wait {
-            self.cancel(partition, waiter);
-            let message = "the log start offset is not checkpointed yet";
-            return context.done.push((to, Outcome::refused(ErrorCode::OFFSET_NOT_AVAILABLE, message)));
-        }
-        if let Wait::LogStart { partition, offset, until } = wait {
-            let outcome = self.perform_partition(context, partition, PartitionOp::AwaitLogStart { offset, until }, to);
-            return context.reply(to, outcome);
-        }
-        if let Wait::Leadership { partition, read, until, .. } = wait {
-            let outcome = match self.table.replica(partition).map(|replica| replica.is_checking_leadership()) {
-                Some(true) => self.await_leadership(context, partition, read, until, to),
-                Some(false) => self.fetch(context, partition, &read, to),
-                None => Ready(Outcome::refused(
-                    ErrorCode::NOT_LEADER_OR_FOLLOWER,
-                    "this broker no longer hosts the partition",
-                )),
-            };
-            return context.reply(to, outcome);
-        }
-        if let Wait::Produce { partition, .. } = wait
-            && let Some(replica) = self.table.replica(partition)
-        {
-            replica.cancel(waiter);
-        }
-        let message = "timed out waiting for the records to be committed; they may still be committed later";
-        context.done.push((to, Outcome::refused(ErrorCode::REQUEST_TIMED_OUT, message)));
+        let refused = |code, message: &str| Ready(Outcome::refused(code, message));
+        let outcome = match wait {
+            Wait::Remote { partition, op, until } => {
+                self.work.remote_waiters.remove(&(partition, waiter));
+                self.read_remote(context, partition, op, until, to)
+            }
+            Wait::DurableStart { partition, .. } => {
+                self.cancel(partition, waiter);
+                refused(ErrorCode::OFFSET_NOT_AVAILABLE, "the log start offset is not checkpointed yet")
+            }
+            Wait::LogStart { partition, offset, until } => {
+                self.perform_partition(context, partition, PartitionOp::AwaitLogStart { offset, until }, to)
+            }
+            Wait::Leadership { partition, read, until, .. } => {
+                match self.table.replica(partition).map(|replica| replica.is_checking_leadership()) {
+                    Some(true) => self.await_leadership(context, partition, read, until, to),
+                    Some(false) => self.fetch(context, partition, &read, to),
+                    None => refused(ErrorCode::NOT_LEADER_OR_FOLLOWER, "this broker no longer hosts the partition"),
+                }
+            }
+            Wait::Produce { partition, .. } => {
+                self.cancel(partition, waiter);
+                refused(ErrorCode::REQUEST_TIMED_OUT, COMMIT_TIMED_OUT)
+            }
+            Wait::Warm { .. } | Wait::Coordinator | Wait::Share | Wait::Checkpoint => {
+                refused(ErrorCode::REQUEST_TIMED_OUT, COMMIT_TIMED_OUT)
+            }
+        };
+        context.reply(to, outcome);
     }
 
     /// Drops the waiters of a cancelled call.
-    pub(crate) fn forget_waits_of(
-        &mut self,
-        context: &mut Context,
-        shard: types::ShardId,
-        call: crate::interface::operation::CallId,
-    ) {
+    pub(crate) fn forget_waits_of(&mut self, context: &mut Context, shard: ShardId, call: CallId) {
         for (waiter, waiting) in context.waits.take_call(shard, call) {
             match waiting.wait {
                 Wait::Produce { partition, deadline, .. } | Wait::DurableStart { partition, until: deadline, .. } => {

@@ -154,7 +154,7 @@ impl Replication {
         partition: TopicPartition,
         leader: NodeId,
     ) {
-        self.stop_following_but(partition, Some(leader));
+        self.stop_following(partition, Some(leader));
         let fetcher = self.fetchers.entry(leader).or_insert_with(|| Fetcher::new(context, leader));
         let part = fetcher.parts.entry(partition).or_default();
         part.is_being_added = is_being_added(context, partition);
@@ -167,11 +167,8 @@ impl Replication {
         self.wake_fetchers.insert(leader);
     }
 
-    pub(crate) fn stop_following(&mut self, partition: TopicPartition) {
-        self.stop_following_but(partition, None);
-    }
-
-    fn stop_following_but(&mut self, partition: TopicPartition, kept: Option<NodeId>) {
+    /// Removes a partition from the fetchers of all leaders but `kept`.
+    pub(crate) fn stop_following(&mut self, partition: TopicPartition, kept: Option<NodeId>) {
         for (leader, fetcher) in &mut self.fetchers {
             if Some(*leader) != kept
                 && let Some(part) = fetcher.parts.remove(&partition)
@@ -290,11 +287,7 @@ impl Replication {
         }
     }
 
-    fn pause_part(&mut self, context: &mut Context, leader: NodeId, partition: TopicPartition) {
-        self.pause_part_for(context, leader, partition, RETRY_MS);
-    }
-
-    fn pause_part_for(&mut self, context: &mut Context, leader: NodeId, partition: TopicPartition, ms: u64) {
+    fn pause_part(&mut self, context: &mut Context, leader: NodeId, partition: TopicPartition, ms: u64) {
         let until = context.now.at.plus_ms(ms);
         if let Some(part) = self.part_of(leader, partition) {
             (part.pause_until, part.start, part.local_start) = (Some(until), None, None);

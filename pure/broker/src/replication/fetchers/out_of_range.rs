@@ -1,6 +1,7 @@
 //! Handles OFFSET_OUT_OF_RANGE and OFFSET_MOVED_TO_TIERED_STORAGE on a follower: lists the leader's start and end offsets,
 //! then truncates or restarts the log.
 
+use super::RETRY_MS;
 use crate::context::Context;
 use crate::interface::rpc::{Address, Rpc, RpcChannel};
 use crate::replicas::Replicas;
@@ -65,7 +66,7 @@ impl Replication {
         leader: NodeId,
         partition: TopicPartition,
     ) {
-        self.pause_part(context, leader, partition);
+        self.pause_part(context, leader, partition, RETRY_MS);
         let (Some(to), Some(topic)) = (context.broker_address(leader), context.image.topic(partition.topic)) else {
             return;
         };

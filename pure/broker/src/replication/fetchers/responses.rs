@@ -1,5 +1,6 @@
 //! Applies a leader's Fetch response: appends records, truncates a diverged log, or backs off after an error.
 
+use super::RETRY_MS;
 use super::copying::Stage;
 use crate::context::Context;
 use crate::interface::repair::{PeerRequest, PeerRequestKind, ScrubRequest};
@@ -71,7 +72,7 @@ impl Replication {
         let position = replica.fetch_position();
         if is_held {
             self.discard_response(leader, partition, data.error_code);
-            return self.pause_part(context, leader, partition);
+            return self.pause_part(context, leader, partition, RETRY_MS);
         }
         // Local retention may have moved the log start offset meanwhile, which does not invalidate the response.
         let is_current = |(position, requested): (FetchPosition, FetchPosition)| {
@@ -86,7 +87,7 @@ impl Replication {
                 return self.request_range(context, replicas, leader, partition);
             }
             // Back off until the image names the new leader.
-            _ => return self.pause_part(context, leader, partition),
+            _ => return self.pause_part(context, leader, partition, RETRY_MS),
         }
         let diverging = &data.diverging_epoch;
         if diverging.epoch >= 0 || diverging.end_offset >= 0 {
@@ -212,8 +213,8 @@ impl Replication {
         match (is_full, leader_knows) {
             // Notify the leader at once, because producers are waiting.
             (true, false) => self.refetch_partition(leader, partition),
-            (true, true) => self.pause_part_for(context, leader, partition, FULL_RETRY_MS),
-            (false, _) => self.pause_part(context, leader, partition),
+            (true, true) => self.pause_part(context, leader, partition, FULL_RETRY_MS),
+            (false, _) => self.pause_part(context, leader, partition, RETRY_MS),
         }
     }
 
