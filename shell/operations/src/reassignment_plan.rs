@@ -7,7 +7,7 @@ use crate::plan::{Cluster as PlannerInput, Move, Unplaceable, balance, busiest_b
 use crate::reassign::{Executor, Outcome};
 use crate::session::{AdminSession, Frontend};
 use crate::stranded;
-use crate::text::{count, count_as, name, some};
+use crate::text::{count, count_as, joined, name, some};
 use crate::throttle::{self, Rate};
 use std::collections::{BTreeMap, BTreeSet};
 use vltava_client::{NodeId, Reassignment, TopicPartition};
@@ -189,8 +189,7 @@ pub fn check_known(snapshot: &ClusterSnapshot, node: NodeId) -> Result<(), Opera
     if known.contains(&node) {
         return Ok(());
     }
-    let names: Vec<String> = known.iter().map(NodeId::to_string).collect();
-    Err(OperationError::missing(format!("broker {node} does not exist (known broker ids: {})", names.join(", "))))
+    Err(OperationError::missing(format!("broker {node} does not exist (known broker ids: {})", joined(known, ", "))))
 }
 
 /// Keeps new replicas off a broker before it is drained. The drain works without that, so a failure is a warning.

@@ -64,15 +64,16 @@ pub fn name(partition: &TopicPartition) -> String {
     format!("{}-{}", partition.0, partition.1)
 }
 
+pub fn joined<T: Display>(items: impl IntoIterator<Item = T>, separator: &str) -> String {
+    items.into_iter().map(|item| item.to_string()).collect::<Vec<_>>().join(separator)
+}
+
 /// The first few, and how many more there are.
 pub fn some(names: impl ExactSizeIterator<Item = String>) -> String {
     const SHOWN: usize = 5;
     let count = names.len();
-    let shown: Vec<String> = names.take(SHOWN).collect();
-    match count.saturating_sub(SHOWN) {
-        0 => shown.join(", "),
-        more => format!("{} and {more} more", shown.join(", ")),
-    }
+    let shown = joined(names.take(SHOWN), ", ");
+    if count > SHOWN { format!("{shown} and {} more", count - SHOWN) } else { shown }
 }
 
 /// Quotes a command line for the shell.

@@ -5,6 +5,7 @@ pub use operations::names::QUOTA_LIMITS as LIMITS;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use terminal::error::CliError;
+use terminal::output::joined;
 use terminal::session::{DryRun, Session};
 use terminal::table::Table;
 use vltava_client::Text;
@@ -130,16 +131,17 @@ fn shown(value: f64) -> String {
     }
 }
 
-/// Formats a limit for display.
-fn limit(name: &str, value: f64) -> String {
-    match name {
+/// As `produce 10MB/s, cpu 25%`.
+fn limits_label(limits: &BTreeMap<Text, f64>) -> String {
+    let labels = limits.iter().map(|(name, &value)| match name.as_str() {
         "producer_byte_rate" => format!("produce {}/s", shown(value)),
         "consumer_byte_rate" => format!("consume {}/s", shown(value)),
         "request_percentage" => format!("cpu {value}%"),
         "controller_mutation_rate" => format!("create {value}/s"),
         "connection_creation_rate" => format!("connect {value}/s"),
         other => format!("{other} {value}"),
-    }
+    });
+    joined(labels, ", ")
 }
 
 type Entity = BTreeMap<Text, Option<Text>>;
@@ -155,7 +157,7 @@ fn entity_label(entity: &Entity) -> String {
         let name = entity.get(*kind)?;
         Some(name.as_ref().map_or_else(|| (*others).to_owned(), |name| format!("{one} {name}")))
     });
-    parts.collect::<Vec<_>>().join(", ")
+    joined(parts, ", ")
 }
 
 impl EntityOptions {
@@ -189,8 +191,7 @@ impl List {
         quotas.retain(|(entity, _)| wanted.iter().all(|(kind, name)| entity.get(kind) == Some(name)));
         let mut table = Table::new("+ENTITY, +QUOTAS");
         for (entity, limits) in &quotas {
-            let limits: Vec<String> = limits.iter().map(|(name, value)| limit(name, *value)).collect();
-            table.row(json!([entity_label(entity), limits.join(", ")]));
+            table.row(json!([entity_label(entity), limits_label(limits)]));
         }
         let json = || quotas.iter().map(|(entity, limits)| json_of(entity, limits)).collect();
         let empty = "no quotas found; add one with `vltava quota set`\n".to_owned();
@@ -213,8 +214,7 @@ impl Set {
         let wanted = limits.iter().map(|(name, value)| (name.clone(), Some(*value))).collect();
         let request = session.client.alter_quotas(entity.clone(), wanted, self.mode.dry_run);
         session.request("setting a quota", request).await?;
-        let labels: Vec<String> = limits.iter().map(|(name, value)| limit(name, *value)).collect();
-        let what = format!("a quota for {}: {}", entity_label(&entity), labels.join(", "));
+        let what = format!("a quota for {}: {}", entity_label(&entity), limits_label(&limits));
         session.report_change(self.mode, ["set", "set"], &what, json_of(&entity, &limits))
     }
 }
@@ -236,8 +236,7 @@ impl Remove {
         let removals = limits.keys().map(|name| (name.clone(), None)).collect();
         let request = session.client.alter_quotas(entity.clone(), removals, self.mode.dry_run);
         session.request("removing a quota", request).await?;
-        let labels: Vec<String> = limits.iter().map(|(name, value)| limit(name, *value)).collect();
-        let what = format!("the quota for {}: {}", entity_label(&entity), labels.join(", "));
+        let what = format!("the quota for {}: {}", entity_label(&entity), limits_label(&limits));
         session.report_change(self.mode, ["remove", "removed"], &what, json_of(&entity, &limits))
     }
 }

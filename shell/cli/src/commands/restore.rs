@@ -11,7 +11,7 @@ use server::restore::{self, Depth, GroupChanges, Mode, PartitionReport, Selectio
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use terminal::error::CliError;
-use terminal::output::{print, some};
+use terminal::output::{joined, print, some};
 use terminal::table::{Table, count, printable, size};
 use vltava_client::{NodeId, Text, Timestamp};
 
@@ -184,7 +184,7 @@ impl Restore {
             return Err(CliError::failed(format!(
                 "the original cluster seems to be running at {}; nothing was changed. Stop it, or use --read-only. If something else \
                  listens there, add --original-stopped",
-                list(&running)
+                joined(&running, ", ")
             )));
         }
         restore::apply(config, report.node, (&report.plan, &report.partitions), mode).map_err(CliError::failed)?;
@@ -349,7 +349,8 @@ impl Report {
             kept.entry(format!("{}={}", config.name, config.value)).or_default().push(config.topic);
         }
         notes.extend(kept.iter().map(|(config, topics)| {
-            format!("the original brokers applied {config}, which becomes a config of these topics: {}", list(topics))
+            let topics = joined(topics, ", ");
+            format!("the original brokers applied {config}, which becomes a config of these topics: {topics}")
         }));
         if self.groups.offsets_ahead > 0 {
             let fate = match self.applied {
@@ -383,7 +384,7 @@ impl Report {
         let others: Vec<NodeId> = self.plan.brokers().into_iter().filter(|id| *id != self.node).collect();
         let join = format!(
             "Then start these brokers with the same bucket, empty directories and --join: {}.\n",
-            list(&others)
+            joined(&others, ", ")
         );
         format!(
             "\nRestored node {}. Start it with the original settings, including vltava.remote.storage.url: configuration files are not restored.\n{}\
@@ -399,8 +400,4 @@ impl Report {
 fn titles(partitions: &[PartitionReport], is_selected: impl Fn(&PartitionReport) -> bool) -> Option<String> {
     let selected = Vec::from_iter(partitions.iter().filter(|it| is_selected(it)));
     (!selected.is_empty()).then(|| some(selected.iter().map(|it| format!("{}-{}", it.topic, it.partition.partition))))
-}
-
-fn list(items: &[impl ToString]) -> String {
-    items.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ")
 }

@@ -7,7 +7,7 @@ use server::logging;
 use std::io::Write;
 use std::path::PathBuf;
 use terminal::error::CliError;
-use terminal::output::write_out;
+use terminal::output::{joined, write_out};
 
 /// Run a broker or controller.
 ///
@@ -166,9 +166,8 @@ pub fn read_config(options: &Options) -> Result<Config, CliError> {
 
 /// A program that started the broker may wait for the first line on standard output.
 fn print_ready(server: &Server, console: Option<String>) {
-    let addresses: Vec<String> = server.addresses().iter().map(ToString::to_string).collect();
-    let directories: Vec<String> = server.data_dirs().iter().map(|directory| directory.display().to_string()).collect();
-    let (addresses, data_dir) = (addresses.join(", "), directories.join(", "));
+    let addresses = joined(server.addresses(), ", ");
+    let data_dir = joined(server.data_dirs().iter().map(|directory| directory.display()), ", ");
     // Standard output may be closed.
     let _ = writeln!(std::io::stdout(), "vltava is ready: clients at {addresses}, data in {data_dir}");
     if let Some(line) = console {

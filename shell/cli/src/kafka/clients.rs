@@ -6,7 +6,7 @@ use crate::commands::user::MECHANISMS;
 use std::collections::{BTreeMap, BTreeSet};
 use terminal::error::CliError;
 use terminal::kafka::arguments::Arguments;
-use terminal::kafka::output::{java_float, say};
+use terminal::kafka::output::{java_float, joined, say};
 use terminal::session::Session;
 
 use vltava_client::{ConfigChange, Text};
@@ -53,9 +53,8 @@ pub async fn describe(about: &About, session: &Session) -> Result<(), CliError> 
                 None => format!("the default {called}"),
             })
         };
-        let labels: Vec<String> = KINDS.iter().filter_map(part).collect();
-        let limits: Vec<String> = limits.iter().map(|(name, value)| format!("{name}={}", java_float(*value))).collect();
-        say(format!("Quota configs for {} are {}", labels.join(", "), limits.join(", ")))?;
+        let limits = joined(limits.iter().map(|(name, value)| format!("{name}={}", java_float(*value))), ", ");
+        say(format!("Quota configs for {} are {limits}", joined(KINDS.iter().filter_map(part), ", ")))?;
     }
     // The default user has no password.
     if let Some(wanted) = about.get(&0).filter(|wanted| about.len() == 1 && **wanted != Some(None)) {

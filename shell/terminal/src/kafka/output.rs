@@ -2,15 +2,12 @@
 //! the like, and must not be able to forge a row or control the terminal.
 
 use crate::table::printable;
+pub use operations::text::joined;
 use std::fmt::{Debug, Display, UpperExp};
 
 /// Prints one escaped line.
 pub fn say(line: impl AsRef<str>) -> Result<(), crate::error::CliError> {
     crate::output::write_out(printable(line.as_ref()) + "\n")
-}
-
-pub fn joined<T: Display>(items: impl IntoIterator<Item = T>, separator: &str) -> String {
-    items.into_iter().map(|item| item.to_string()).collect::<Vec<_>>().join(separator)
 }
 
 pub fn row<const N: usize>(cells: [&dyn Display; N]) -> Vec<String> {

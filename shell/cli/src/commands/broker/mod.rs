@@ -18,6 +18,7 @@ use operations::session::Frontend;
 use operations::stranded;
 use serde_json::json;
 use terminal::error::CliError;
+use terminal::output::joined;
 use terminal::session::{DryRun, Session};
 use terminal::table::{Table, count};
 use vltava_client::NodeId;
@@ -173,11 +174,8 @@ async fn give_up_stranded(
     let lost = stranded::plan(session, snapshot, node).await?;
     for Move { topic, index, to, .. } in &lost {
         let verb = if is_dry_run { "would give up" } else { "giving up" };
-        let to: Vec<String> = to.iter().map(i32::to_string).collect();
-        eprintln!(
-            "{verb} the records of {topic}-{index} that only broker {node} has; it continues on broker {}",
-            to.join(" or ")
-        );
+        let to = joined(to, " or ");
+        eprintln!("{verb} the records of {topic}-{index} that only broker {node} has; it continues on broker {to}");
     }
     if !is_dry_run && !lost.is_empty() {
         stranded::give_up(session, snapshot, node, &lost).await?;

@@ -3,6 +3,7 @@
 use clap::Args;
 use serde_json::json;
 use terminal::error::CliError;
+use terminal::output::joined;
 use terminal::session::{DryRun, Session};
 use vltava_client::{ClusterDescription, Error, ErrorCode, NodeId, Quorum, QuorumReplica, Text, Uuid, VoterListener};
 
@@ -140,9 +141,8 @@ impl RemoveVoter {
             (Some(directory), _) => directory,
             (None, [voter]) => voter.directory,
             (None, []) => {
-                let names: Vec<String> = quorum.voters.iter().map(|voter| voter.node.to_string()).collect();
-                let message = format!("node {node} is not a voter (current voters: {})", names.join(", "));
-                return Err(CliError::missing(message));
+                let voters = joined(quorum.voters.iter().map(|voter| voter.node), ", ");
+                return Err(CliError::missing(format!("node {node} is not a voter (current voters: {voters})")));
             }
             (None, _) => {
                 return Err(CliError::usage(format!(

@@ -6,6 +6,7 @@ use crate::commands::transaction::format_duration;
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 use terminal::error::CliError;
+use terminal::output::joined;
 use terminal::session::Session;
 use terminal::table::{Table, printable};
 use vltava_client::{
@@ -198,10 +199,7 @@ pub fn assignment_text(partitions: &[TopicPartition]) -> String {
     for (topic, partition) in partitions {
         topics.entry(topic).or_default().insert(partition.0);
     }
-    let topic = |(name, indexes): (&str, BTreeSet<i32>)| {
-        format!("{name}:{}", Vec::from_iter(indexes.iter().map(i32::to_string)).join(","))
-    };
-    Vec::from_iter(topics.into_iter().map(topic)).join(";")
+    joined(topics.iter().map(|(name, indexes)| format!("{name}:{}", joined(indexes, ","))), ";")
 }
 
 fn partitions_json(partitions: &[TopicPartition]) -> Value {

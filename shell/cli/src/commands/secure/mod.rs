@@ -129,11 +129,10 @@ impl Secure {
             files.iter().try_for_each(|(name, text, _)| directory.write(name, text))?;
         }
         let warnings = warnings(&config, &shared.settings);
-        let list: Vec<String> = files.iter().map(|(name, _, about)| format!("  {name:<19}{about}\n")).collect();
+        let list: String = files.iter().map(|(name, _, about)| format!("  {name:<19}{about}\n")).collect();
         let verb = if self.dry_run { "would be written" } else { "was written" };
         write_out(format!(
-            "{directory} {verb}:\n{}\n{warnings}{}",
-            list.concat(),
+            "{directory} {verb}:\n{list}\n{warnings}{}",
             self.next_steps(&options, &directory.0, installed)
         ))
     }
