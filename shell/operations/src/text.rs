@@ -68,6 +68,11 @@ pub fn joined<T: Display>(items: impl IntoIterator<Item = T>, separator: &str) -
     items.into_iter().map(|item| item.to_string()).collect::<Vec<_>>().join(separator)
 }
 
+/// The first `chars_max` characters, followed by `ellipsis` if there are more.
+pub fn shortened(text: &str, chars_max: usize, ellipsis: &str) -> String {
+    text.char_indices().nth(chars_max).map_or_else(|| text.to_owned(), |(end, _)| format!("{}{ellipsis}", &text[..end]))
+}
+
 /// The first few, and how many more there are.
 pub fn some(names: impl ExactSizeIterator<Item = String>) -> String {
     const SHOWN: usize = 5;

@@ -1,6 +1,6 @@
 //! Renders rows as a text table that fits the terminal, or as JSON objects.
 
-pub use operations::text::{count, count_as, printable, printable_lines, size};
+pub use operations::text::{count, count_as, printable, printable_lines, shortened, size};
 use serde_json::{Map, Value};
 use std::fmt;
 use std::ops::Range;

@@ -10,7 +10,7 @@ use std::time::Duration;
 use terminal::error::{CliError, Kind};
 use terminal::output::write_out;
 use terminal::session::{Connection, Session, all};
-use terminal::table::{Table, count, printable, size};
+use terminal::table::{Table, count, printable, shortened, size};
 use vltava_client::{NodeId, UsageDimension, UsageKey};
 
 const REFRESH: Duration = Duration::from_secs(2);
@@ -187,11 +187,7 @@ fn table(dimension: UsageDimension, rows: &[Row]) -> Table {
 
 /// Quotes a name that could pass for a special row.
 fn label(name: &str) -> String {
-    let name = printable(name);
-    let name = match name.char_indices().nth(NAME_CHARS_MAX) {
-        Some((end, _)) => format!("{}…", &name[..end]),
-        None => name,
-    };
+    let name = shortened(&printable(name), NAME_CHARS_MAX, "…");
     if name.is_empty() || name.trim_start().starts_with('(') { format!("\"{name}\"") } else { name }
 }
 

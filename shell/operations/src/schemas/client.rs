@@ -193,7 +193,7 @@ impl RegistryClient {
     async fn call<T: DeserializeOwned>(&self, method: Method, path: String, body: Option<Value>) -> Result<T, Error> {
         let body = self.exchange(method, path, body).await?;
         serde_json::from_slice(&body).map_err(|error| match error.is_data() {
-            true => self.unexpected(&format!("unexpected JSON ({})", shortened(&error.to_string()))),
+            true => self.unexpected(&format!("unexpected JSON ({})", excerpt(&error.to_string()))),
             false => self.unexpected("a response that is not JSON"),
         })
     }
@@ -225,7 +225,7 @@ impl RegistryClient {
         let status = response.status();
         let (code, message) = match serde_json::from_slice(response.body()) {
             _ if status.is_redirection() => return self.unexpected(&format!("HTTP {status}, which is not followed")),
-            Ok(Refusal { error_code, message }) => (error_code, shortened(&message)),
+            Ok(Refusal { error_code, message }) => (error_code, excerpt(&message)),
             Err(_) if matches!(status.as_u16(), 401 | 403) => (status.as_u16().into(), status.to_string()),
             Err(_) => return self.unexpected(&format!("HTTP {status}")),
         };
@@ -271,9 +271,6 @@ fn flag(query: &str, is_set: bool) -> &str {
     if is_set { query } else { "" }
 }
 
-fn shortened(message: &str) -> String {
-    match message.char_indices().nth(MESSAGE_CHARS_MAX) {
-        Some((end, _)) => format!("{}...", &message[..end]),
-        None => message.to_owned(),
-    }
+fn excerpt(message: &str) -> String {
+    crate::text::shortened(message, MESSAGE_CHARS_MAX, "...")
 }

@@ -20,7 +20,7 @@ use serde_json::{Value, json};
 use terminal::error::CliError;
 use terminal::output::write_out;
 use terminal::session::Session;
-use terminal::table::{Table, printable};
+use terminal::table::{Table, printable, shortened};
 use vltava_client::{Bytes, ConsumedRecord};
 
 /// A table is held in memory to align it, so it has a default limit.
@@ -56,11 +56,7 @@ fn to_json(entry: &Entry, status: &str) -> Value {
 }
 
 fn preview(field: Option<&Bytes>) -> Option<String> {
-    let text = String::from_utf8_lossy(field?);
-    Some(match text.char_indices().nth(PREVIEW_CHARS) {
-        Some((end, _)) => format!("{}...", &text[..end]),
-        None => text.into_owned(),
-    })
+    Some(shortened(&String::from_utf8_lossy(field?), PREVIEW_CHARS, "..."))
 }
 
 pub async fn run(session: &Session, queue: &Queue<'_>, limit: Option<u64>, is_all: bool) -> Result<(), CliError> {
