@@ -119,6 +119,11 @@ pub fn all_done<T>(failed: &str, results: PartitionResults<T>) -> Result<Vec<(To
     }
 }
 
+/// Treats `code` as success: for a deletion, whose retry finds nothing.
+pub fn ignoring(code: ErrorCode, result: Result<(), Error>) -> Result<(), Error> {
+    result.or_else(|error| if error.code() == Some(code) { Ok(()) } else { Err(error) })
+}
+
 /// Whether an ACL would have let the request succeed.
 pub fn is_denial(code: ErrorCode) -> bool {
     matches!(

@@ -4,9 +4,9 @@ use super::batches::{AlterConfigs, CreateTopics, RECORDS_MAX, TOPICS_MAX};
 use super::{Cluster, Result};
 use crate::files::password;
 use crate::plan::{Action, Plan};
-use operations::error::OperationError;
+use operations::error::{OperationError, ignoring};
 use operations::text::some;
-use vltava_client::{Acl, AclPermission, AclResource, ConfigChange, Error, ErrorCode, Resource, Target, Text};
+use vltava_client::{Acl, AclPermission, AclResource, ConfigChange, ErrorCode, Resource, Target, Text};
 
 const ACLS_MAX: usize = 1000;
 /// Assumed for a topic that leaves the number to the brokers.
@@ -36,7 +36,7 @@ impl Cluster {
         self.change_topics(plan, false).await?;
         self.change_subjects(plan).await?;
         for (name, ()) in select!(plan, Action::DeleteTopic => ()) {
-            let deleted = ignore(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, self.client.delete_topic(name.clone()).await);
+            let deleted = ignoring(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, self.client.delete_topic(name.clone()).await);
             deleted.map_err(self.context(&format!("deleting topic {name}")))?;
         }
         self.change_quotas(plan, false).await?;
@@ -122,7 +122,7 @@ impl Cluster {
         for (name, mechanisms) in select!(plan, Action::DeleteCredentials(mechanisms) => mechanisms) {
             for mechanism in mechanisms {
                 let removed =
-                    ignore(ErrorCode::RESOURCE_NOT_FOUND, self.client.remove_password(name.clone(), mechanism).await);
+                    ignoring(ErrorCode::RESOURCE_NOT_FOUND, self.client.remove_password(name.clone(), mechanism).await);
                 removed.map_err(self.context(&format!("removing user {name}")))?;
             }
         }
@@ -157,8 +157,4 @@ fn check_allowed(plan: &Plan) -> Result<()> {
     } else {
         Err(OperationError::failed(format!("refused: {}", some(refusals.into_iter()))))
     }
-}
-
-fn ignore(code: ErrorCode, result: std::result::Result<(), Error>) -> std::result::Result<(), Error> {
-    result.or_else(|error| if error.code() == Some(code) { Ok(()) } else { Err(error) })
 }

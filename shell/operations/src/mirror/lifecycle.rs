@@ -2,7 +2,7 @@
 
 use super::{CHECKPOINT_GROUP_PREFIX, LinkStatus, POLL_INTERVAL, Phase, Spec};
 use super::{await_applied, change, describe, failure, is_read_only, send, statuses};
-use crate::error::OperationError;
+use crate::error::{OperationError, ignoring};
 use crate::session::{AdminSession, all};
 use crate::text::some;
 use ::mirror::requests::{Action, Change, Query};
@@ -164,9 +164,4 @@ async fn delete_mirrors(session: &dyn AdminSession, link: &str) -> Result<Vec<St
         ignoring(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, deleted).map_err(session.context(doing))?;
     }
     Ok(mirrors.iter().map(|it| it.name.clone()).collect())
-}
-
-/// For a deletion, whose retry finds nothing.
-fn ignoring(code: ErrorCode, result: Result<(), Error>) -> Result<(), Error> {
-    result.or_else(|error| if error.code() == Some(code) { Ok(()) } else { Err(error) })
 }
