@@ -4,7 +4,6 @@ use clap::Args;
 use operations::names::OPEN_TRANSACTION_STATES as OPEN;
 use serde_json::json;
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::{SystemTime, UNIX_EPOCH};
 use terminal::error::{CliError, suggestion};
 use terminal::output::{name, some};
 use terminal::selectors::{PartitionSelector, selected_partitions, span};
@@ -74,8 +73,7 @@ struct FindHanging {
 }
 
 pub fn age_ms(since: Timestamp) -> i64 {
-    let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_millis();
-    i64::try_from(now).unwrap_or(i64::MAX).saturating_sub(since.0).max(0)
+    jiff::Timestamp::now().as_millisecond().saturating_sub(since.0).max(0)
 }
 
 /// Formats a duration, such as `4m 10s` or `700ms`.

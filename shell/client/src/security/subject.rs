@@ -2,7 +2,6 @@
 //! and ACLs match this text, so it must be identical.
 
 use super::certificate::split;
-use std::fmt::Write;
 use x509_parser::oid_registry::asn1_rs::Oid;
 
 /// The attribute types that have a keyword. Others are written as their OID.
@@ -48,10 +47,7 @@ fn attribute(kind: &[u8], value: &[u8]) -> Option<String> {
         (Some(keyword), Some(text)) => Some(format!("{keyword}={}", escaped(&text))),
         (keyword, _) => {
             let kind = keyword.map_or_else(|| Oid::new(kind.into()).to_id_string(), str::to_owned);
-            let hex = value.iter().fold(String::new(), |mut hex, byte| {
-                write!(hex, "{byte:02x}").expect("writing to a string does not fail");
-                hex
-            });
+            let hex: String = value.iter().map(|byte| format!("{byte:02x}")).collect();
             Some(format!("{kind}=#{hex}"))
         }
     }
