@@ -151,7 +151,7 @@ pub mod kerberos {
 pub mod sources {
     pub use crate::options::misspelling_of;
     pub use crate::options::properties::{
-        Property, entries as parse_properties, is_setting_name, read as read_properties_text,
+        Property, entries as parse_properties, is_setting_name, parse as parse_options, read as read_properties_text,
     };
     pub use crate::options::providers::{Providers, environment, resolve_all};
     pub use crate::security::jaas::{JaasFile, Section, SystemProperties};

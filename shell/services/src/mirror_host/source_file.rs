@@ -8,7 +8,7 @@ use operations::schemas::is_registry_property;
 use regex_lite::Regex;
 use std::path::Path;
 use std::sync::LazyLock;
-use vltava_client::sources::{Providers, misspelling_of, parse_properties, read_properties_text, resolve_all};
+use vltava_client::sources::{Providers, misspelling_of, parse_options, read_properties_text, resolve_all};
 use vltava_client::{ADMIN, AdminConfig, NodeId, definitions};
 
 pub const DIRECTORY: &str = "vltava.mirror.sources.dir";
@@ -50,11 +50,8 @@ impl SourceFile {
     }
 
     fn parse(place: String, text: &str) -> Result<SourceFile, String> {
-        let mut properties = Properties::new();
-        for property in parse_properties(text).map_err(|why| format!("{place}: {why}"))? {
-            properties.retain(|(name, _)| *name != property.name);
-            properties.push((property.name, property.value.trim().to_owned()));
-        }
+        let parsed = parse_options(text).map_err(|why| format!("{place}: {why}"))?;
+        let properties = parsed.into_iter().map(|(name, value)| (name, value.trim().to_owned())).collect();
         Ok(SourceFile { place, properties })
     }
 
