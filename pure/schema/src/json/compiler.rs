@@ -52,7 +52,7 @@ struct Compiler<'a> {
     ids: BTreeMap<usize, Id>,
     patterns: Patterns,
     /// The invalid keywords of this subschema.
-    ignored: Vec<&'static str>,
+    ignored: Vec<&'a str>,
     flaws: Vec<Error>,
 }
 
@@ -139,11 +139,12 @@ impl<'a> Compiler<'a> {
     }
 
     fn check_keywords(&mut self) {
-        for (keyword, form) in keywords::CHECKED {
+        let schema: &'a Value<'a> = self.place.value;
+        for keyword in schema.members().iter().map(|(keyword, _)| &**keyword) {
             let Some(value) = self.get(keyword) else { continue };
             // Draft 4's form also appears under a `$schema` that names no draft.
             let is_flag = keyword.starts_with("exclusive") && matches!(value, Value::Bool(_));
-            if !(is_flag && self.draft <= Draft::V7) && self.tolerate(form.check(keyword, value)).is_none() {
+            if !(is_flag && self.draft <= Draft::V7) && self.tolerate(keywords::check(keyword, value)).is_none() {
                 self.ignored.push(keyword);
             }
         }
