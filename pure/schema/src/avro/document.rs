@@ -2,6 +2,7 @@
 
 use super::fault::{Fault, fault};
 use crate::limits::{PAYLOAD_DEPTH_MAX, SCHEMA_DEPTH_MAX};
+use serde::de::IgnoredAny;
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::fmt::Write;
@@ -243,7 +244,8 @@ impl<'a> Scanner<'a> {
             "null" => Json::Null,
             "true" => Json::Boolean(true),
             "false" => Json::Boolean(false),
-            word if is_number(word) => Json::Number(word),
+            // Only a number is left. Skipping it checks its grammar and not its range.
+            word if serde_json::from_str::<IgnoredAny>(word).is_ok() => Json::Number(word),
             _ => return Err(self.expected("a value")),
         };
         self.position += length;
@@ -283,15 +285,6 @@ impl<'a> Scanner<'a> {
         let column = before.chars().rev().take_while(|&character| character != '\n').count() + 1;
         fault!("invalid JSON at line {line}, column {column}: expected {what}")
     }
-}
-
-fn is_number(word: &str) -> bool {
-    let are_digits = |text: &str| !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit());
-    let (mantissa, exponent) = word.split_once(['e', 'E']).unwrap_or((word, "0"));
-    let (whole, fraction) = mantissa.split_once('.').unwrap_or((mantissa, "0"));
-    let whole = whole.strip_prefix('-').unwrap_or(whole);
-    let exponent = exponent.strip_prefix(['+', '-']).unwrap_or(exponent);
-    [whole, fraction, exponent].into_iter().all(are_digits) && (whole == "0" || !whole.starts_with('0'))
 }
 
 fn without_repeats(members: Vec<Member<'_>>) -> Vec<Member<'_>> {
