@@ -10,7 +10,8 @@ mod matching;
 mod memory;
 mod protobuf;
 
-pub use matching::{Matcher, is_same_text, sorted_text};
+pub use json::sorted_text;
+pub use matching::{Matcher, is_same_text};
 
 use frame::Payload;
 use std::fmt;
@@ -127,9 +128,9 @@ impl Schema {
     /// The first mistake that `previous` does not have too.
     #[must_use]
     pub fn new_flaw(&self, previous: Option<&Schema>) -> Option<Error> {
-        let flaws = |of: &Schema| dispatch!(of, schema => schema.flaws());
-        let known = previous.map(flaws).unwrap_or_default();
-        flaws(self).into_iter().find(|flaw| known.iter().all(|it| it.without_line() != flaw.without_line()))
+        let known = previous.map_or(&[][..], |previous| dispatch!(previous, schema => &schema.flaws[..]));
+        let flaws = dispatch!(self, schema => &schema.flaws);
+        flaws.iter().find(|flaw| known.iter().all(|it| it.without_line() != flaw.without_line())).cloned()
     }
 
     /// An upper estimate of its heap memory, for caches. That can be a hundred times the size of its text.

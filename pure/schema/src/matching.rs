@@ -71,9 +71,3 @@ pub fn is_same_text(format: Format, one: &str, other: &str) -> bool {
             Format::Protobuf => protobuf::has_same_tokens(one, other),
         }
 }
-
-/// The text that Karapace stores for an Avro or JSON schema. `None` if it is not JSON.
-#[must_use]
-pub fn sorted_text(text: &str) -> Option<String> {
-    json::sorted(text)
-}

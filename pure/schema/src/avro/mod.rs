@@ -37,10 +37,6 @@ impl Schema {
         parser::parse(text, imports)
     }
 
-    pub fn flaws(&self) -> Vec<Error> {
-        self.flaws.clone()
-    }
-
     /// The same for schemas that are equal in Confluent's registry. `None` if its imports nest it too deeply.
     pub fn identity(&self) -> Option<String> {
         printer::print(self, Form::Identity)

@@ -13,7 +13,7 @@ pub struct Schema {
     /// The types before this one come from imports.
     pub(super) first_own: TypeId,
     /// Without the invalid defaults, which take longer to find.
-    pub(super) flaws: Vec<Error>,
+    pub flaws: Vec<Error>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]

@@ -17,8 +17,7 @@ mod validation;
 mod value;
 
 use crate::frame::Payload;
-use crate::limits::Allowance;
-use crate::limits::{DECODED_BYTES_MAX, PAYLOAD_DEPTH_MAX, SCHEMA_DEPTH_MAX};
+use crate::limits::{Allowance, DECODED_BYTES_MAX, PAYLOAD_DEPTH_MAX, SCHEMA_DEPTH_MAX};
 use crate::{Error, Import, Incompatibility, memory};
 use graph::Graph;
 use value::Value;
@@ -27,7 +26,7 @@ pub struct Schema {
     canonical: String,
     title: Option<String>,
     graph: Graph,
-    flaws: Vec<Error>,
+    pub flaws: Vec<Error>,
 }
 
 impl Schema {
@@ -51,10 +50,6 @@ impl Schema {
             title: root.get("title").and_then(Value::as_str).map(str::to_owned),
             canonical: text::canonical(text),
         })
-    }
-
-    pub fn flaws(&self) -> Vec<Error> {
-        self.flaws.clone()
     }
 
     pub fn memory_bytes(&self) -> usize {
@@ -116,7 +111,9 @@ pub fn is_same_value(one: &str, other: &str) -> bool {
     matches!([one, other].map(|text| Value::parse(text, SCHEMA_DEPTH_MAX)), [Ok(one), Ok(other)] if one == other)
 }
 
-pub fn sorted(json: &str) -> Option<String> {
+/// The text that Karapace stores for an Avro or JSON schema. `None` if it is not JSON.
+#[must_use]
+pub fn sorted_text(json: &str) -> Option<String> {
     Value::parse(json, SCHEMA_DEPTH_MAX).is_ok().then(|| text::sorted(&text::canonical(json)))
 }
 

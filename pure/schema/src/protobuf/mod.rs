@@ -39,7 +39,7 @@ use printer::Style;
 pub struct Schema {
     file: File,
     model: Model,
-    flaws: Vec<Error>,
+    pub flaws: Vec<Error>,
     /// The text, if printing would lose some of its options.
     verbatim: Option<String>,
 }
@@ -71,10 +71,6 @@ impl Schema {
         }
         let verbatim = (!file.omitted.is_empty()).then_some(canonical);
         Ok(Schema { model: Model::new(&file), file, flaws, verbatim })
-    }
-
-    pub fn flaws(&self) -> Vec<Error> {
-        self.flaws.clone()
     }
 
     pub fn memory_bytes(&self) -> usize {

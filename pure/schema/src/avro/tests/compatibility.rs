@@ -106,6 +106,6 @@ fn a_default_counts_only_if_a_reader_can_use_it() {
     ] {
         let reader = parse(&record("R", &[format!(r#"n: {of}, "default": {default}"#)]));
         let reasons = reader.incompatibilities(&parse(&record("R", &[r#"old: "int""#])));
-        assert_eq!((reader.flaws().is_empty(), reasons.is_empty()), (true, is_usable), "{of} {default}");
+        assert_eq!((reader.flaws.is_empty(), reasons.is_empty()), (true, is_usable), "{of} {default}");
     }
 }
