@@ -147,24 +147,19 @@ impl<'a> Comparison<'a> {
         // Karapace stores the map of a descriptor as a list of its entries, which has the same encoding.
         let is_list =
             |field: &Field| field.kind == Type::Message && matches!(field.label, Label::Map | Label::Repeated);
-        if is_list(new)
-            && is_list(old)
-            && new.label != old.label
-            && reader.messages[new.target].local_name == writer.messages[old.target].local_name
-        {
+        let is_same_shape = shape(new) == shape(old);
+        let are_messages =
+            if is_same_shape { new.is_message() && new.label != Label::Map } else { is_list(new) && is_list(old) };
+        if are_messages && reader.messages[new.target].local_name == writer.messages[old.target].local_name {
             self.enqueue((new.target, old.target), Some(place));
             return true;
         }
-        let kind = if shape(new) != shape(old) {
+        let kind = if !is_same_shape {
             "FIELD_KIND_CHANGED"
         } else if new.label == Label::Map {
             let mut parts = reader.messages[new.target].fields.iter().zip(&writer.messages[old.target].fields);
             return parts.all(|(new, old)| self.types(place, new, old));
         } else if new.is_message() {
-            if reader.messages[new.target].local_name == writer.messages[old.target].local_name {
-                self.enqueue((new.target, old.target), Some(place));
-                return true;
-            }
             "FIELD_NAMED_TYPE_CHANGED"
         } else if encoding(new.kind) != encoding(old.kind) || (new.kind, old.kind) == (Type::String, Type::Bytes) {
             "FIELD_SCALAR_KIND_CHANGED"

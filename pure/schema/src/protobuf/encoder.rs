@@ -108,13 +108,10 @@ impl Encoder<'_> {
     }
 
     fn field(&mut self, message: &Message, field: &Field, json: &str, out: &mut Vec<u8>) -> Result<(), Error> {
-        let mismatch = |what| field_error(message, field, &expected(what, json));
+        let no_object = |_| field_error(message, field, &expected("an object", json));
         match field.label {
-            Label::Repeated => {
-                let elements: Vec<&RawValue> = serde_json::from_str(json).map_err(|_| mismatch("an array"))?;
-                self.list(message, field, &elements, out)
-            }
-            Label::Map => self.map(field, &serde_json::from_str(json).map_err(|_| mismatch("an object"))?, out),
+            Label::Repeated => self.list(message, field, json, out),
+            Label::Map => self.map(field, &serde_json::from_str(json).map_err(no_object)?, out),
             Label::Implicit | Label::Optional | Label::Required | Label::Oneof(_) => {
                 let (bits, bytes) = self.single(message, field, json)?;
                 let is_default = field.label == Label::Implicit && !field.is_message() && bits == 0 && bytes.is_empty();
@@ -126,13 +123,9 @@ impl Encoder<'_> {
         }
     }
 
-    fn list(
-        &mut self,
-        message: &Message,
-        field: &Field,
-        elements: &[&RawValue],
-        out: &mut Vec<u8>,
-    ) -> Result<(), Error> {
+    fn list(&mut self, message: &Message, field: &Field, json: &str, out: &mut Vec<u8>) -> Result<(), Error> {
+        let elements: Vec<&RawValue> =
+            serde_json::from_str(json).map_err(|_| field_error(message, field, &expected("an array", json)))?;
         let mut packed = Vec::new();
         for element in elements {
             let (bits, bytes) = self.single(message, field, element.get())?;

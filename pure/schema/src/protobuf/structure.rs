@@ -1,6 +1,7 @@
 //! Checks of a descriptor that `prost-reflect` and the printer take for granted.
 
 use super::bounds::{NAME_BYTES_MAX, RANGES_MAX, Totals, at_most, is_identifier};
+use super::declarations::qualified;
 use super::excerpt;
 use crate::Error;
 use prost_reflect::prost_types::field_descriptor_proto::{Label, Type};
@@ -12,34 +13,29 @@ use prost_reflect::prost_types::{
 const MESSAGE_DEPTH_MAX: usize = 31;
 
 pub fn check(file: &FileDescriptorProto, totals: &mut Totals) -> Result<(), Error> {
-    let mut checker = Checker { totals };
     let mut scope = String::new();
     for part in file.package().split('.').filter(|_| !file.package().is_empty()) {
-        scope = checker.declare(&scope, part)?;
+        scope = totals.declare(&scope, part)?;
     }
     for service in &file.service {
-        let name = checker.declare(&scope, service.name())?;
-        service.method.iter().try_for_each(|method| checker.declare(&name, method.name()).map(drop))?;
+        let name = totals.declare(&scope, service.name())?;
+        service.method.iter().try_for_each(|method| totals.declare(&name, method.name()).map(drop))?;
     }
-    checker.extensions(&scope, &file.extension)?;
-    file.enum_type.iter().try_for_each(|inner| checker.enumeration(&scope, inner))?;
-    file.message_type.iter().try_for_each(|inner| checker.message(&scope, inner, 1))
+    totals.extensions(&scope, &file.extension)?;
+    file.enum_type.iter().try_for_each(|inner| totals.enumeration(&scope, inner))?;
+    file.message_type.iter().try_for_each(|inner| totals.message(&scope, inner, 1))
 }
 
-struct Checker<'a> {
-    totals: &'a mut Totals,
-}
-
-impl Checker<'_> {
+impl Totals {
     fn declare(&mut self, scope: &str, name: &str) -> Result<String, Error> {
-        self.totals.declarations += 1;
-        self.totals.name_bytes += scope.len() + name.len();
-        self.totals.check()?;
+        self.declarations += 1;
+        self.name_bytes += scope.len() + name.len();
+        self.check()?;
         if !is_identifier(name) {
             return Err(Error(format!("{:?} is not a valid name", excerpt(name, 100))));
         }
         at_most(scope.len() + name.len(), NAME_BYTES_MAX, "bytes in a full name")?;
-        Ok(if scope.is_empty() { name.to_owned() } else { format!("{scope}.{name}") })
+        Ok(qualified(scope, name))
     }
 
     fn message(&mut self, scope: &str, message: &DescriptorProto, depth: usize) -> Result<(), Error> {
@@ -65,7 +61,7 @@ impl Checker<'_> {
     }
 
     fn extensions(&mut self, scope: &str, extensions: &[FieldDescriptorProto]) -> Result<(), Error> {
-        self.totals.extensions += extensions.len();
+        self.extensions += extensions.len();
         extensions.iter().try_for_each(|extension| self.field(scope, extension))
     }
 
