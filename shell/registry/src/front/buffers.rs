@@ -1,6 +1,7 @@
 //! Bounds the memory of the request and response bodies on all connections together.
 
-use crate::{BODY_BYTES_MAX, Budget, error_response, memory};
+use crate::api::ApiError;
+use crate::{BODY_BYTES_MAX, Budget, memory};
 use axum::body::Bytes;
 use axum::http::Response;
 use http_body_util::BodyExt;
@@ -21,12 +22,7 @@ pub struct Buffers {
     budget: Option<Arc<Budget>>,
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Failure {
-    TooLarge,
-    NoMemory,
-    Incomplete,
-}
+type Reservation = (OwnedSemaphorePermit, Option<Lease>);
 
 /// Bytes, and what is released with the last reference to them.
 struct Held<T, G> {
@@ -48,16 +44,17 @@ impl Buffers {
     }
 
     /// Takes memory as the bytes arrive, so that announcing a large body reserves nothing.
-    pub async fn read(&self, body: &mut Incoming) -> Result<Bytes, Failure> {
+    pub async fn read(&self, body: &mut Incoming) -> Result<Bytes, ApiError> {
         if body.size_hint().lower() > BODY_BYTES_MAX as u64 {
-            return Err(Failure::TooLarge);
+            return Err(too_large());
         }
         let (mut bytes, mut permits) = (Vec::new(), Vec::new());
         while let Some(frame) = body.frame().await {
-            let Ok(data) = frame.map_err(|_| Failure::Incomplete)?.into_data() else { continue };
+            let frame = frame.map_err(|_| ApiError::new(400, "The request's body is incomplete or malformed"))?;
+            let Ok(data) = frame.into_data() else { continue };
             let length = bytes.len() + data.len();
             if length > BODY_BYTES_MAX {
-                return Err(Failure::TooLarge);
+                return Err(too_large());
             }
             if length > bytes.capacity() {
                 let capacity = length.max(2 * bytes.capacity()).min(BODY_BYTES_MAX);
@@ -73,32 +70,23 @@ impl Buffers {
     pub fn hold(&self, response: Response<Bytes>, guard: impl Send + 'static) -> Response<Bytes> {
         match self.take(&self.responses, counted(response.body().len()).min(self.bytes_max / 2)) {
             Ok(permit) => response.map(|bytes| Bytes::from_owner(Held { bytes, _guard: (permit, guard) })),
-            Err(failure) => failure.response(),
+            Err(error) => error.response(),
         }
     }
 
-    fn take(&self, direction: &Arc<Semaphore>, bytes: usize) -> Result<(OwnedSemaphorePermit, Option<Lease>), Failure> {
+    fn take(&self, direction: &Arc<Semaphore>, bytes: usize) -> Result<Reservation, ApiError> {
         let permit = u32::try_from(bytes).ok().and_then(|bytes| direction.clone().try_acquire_many_owned(bytes).ok());
         let Some(permit) = permit else {
             self.budget.iter().for_each(|budget| budget.count_refusal(memory::POOL));
-            return Err(Failure::NoMemory);
+            let message = "The schema registry is transferring too much at once: try again";
+            return Err(ApiError::new(memory::NO_MEMORY, message));
         };
         Ok((permit, self.budget.as_ref().map(|budget| budget.charge(memory::POOL, bytes))))
     }
 }
 
-impl Failure {
-    pub fn response(self) -> Response<Bytes> {
-        match self {
-            Failure::TooLarge => error_response(413, 413, &format!("A request has at most {BODY_BYTES_MAX} bytes")),
-            Failure::NoMemory => error_response(
-                503,
-                memory::NO_MEMORY,
-                "The schema registry is transferring too much at once: try again",
-            ),
-            Failure::Incomplete => error_response(400, 400, "The request's body is incomplete or malformed"),
-        }
-    }
+fn too_large() -> ApiError {
+    ApiError::new(413, format!("A request has at most {BODY_BYTES_MAX} bytes"))
 }
 
 /// Reads a refused request's body without storing it. Closing a socket with unread data would reset the connection, and the

@@ -130,7 +130,7 @@ impl Connection {
                     self.slot.set_busy(ANSWER_MAX);
                     return self.context.front.0.registry.call(Request::from_parts(head, bytes), caller).await;
                 }
-                Err(failure) => failure.response(),
+                Err(error) => error.response(),
             },
             Err(refusal) => refusal,
         };
