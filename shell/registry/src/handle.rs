@@ -3,7 +3,7 @@
 use crate::api::{self, ApiError, Request};
 use crate::import::{Destination, Import};
 use crate::store::{Snapshot, lacks_replicas};
-use crate::worker::{self, Work};
+use crate::worker::{self, Call, Work, failed};
 use crate::{Budget, Caller, Catalog, Options};
 use axum::http;
 use std::sync::atomic::AtomicUsize;
@@ -116,7 +116,7 @@ impl Registry {
         }
         let permit = self.0.calls.clone().acquire_owned().await.expect("the semaphore is never closed");
         let (reply, response) = oneshot::channel();
-        self.send(Work::Call { request: Arc::new(request), caller, reply, permit }).map_err(|_| failed())?;
+        self.send(Work::Call(Arc::new(Call { request, caller }), reply, permit)).map_err(|_| failed())?;
         response.await.map_err(|_| failed())
     }
 
@@ -145,8 +145,4 @@ impl Registry {
             None => Err(work),
         }
     }
-}
-
-fn failed() -> ApiError {
-    ApiError::new(500, "the registry failed to handle the request: see the log")
 }

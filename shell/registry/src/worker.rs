@@ -19,13 +19,13 @@ const DECIDING_THREADS: usize = 2;
 
 pub type Reply<T> = oneshot::Sender<Result<T, ApiError>>;
 
+pub struct Call {
+    pub request: Request,
+    pub caller: Arc<dyn Caller>,
+}
+
 pub enum Work {
-    Call {
-        request: Arc<Request>,
-        caller: Arc<dyn Caller>,
-        reply: oneshot::Sender<Response<Bytes>>,
-        permit: OwnedSemaphorePermit,
-    },
+    Call(Arc<Call>, oneshot::Sender<Response<Bytes>>, OwnedSemaphorePermit),
     /// Updates the published snapshot.
     Read(OwnedSemaphorePermit),
     Refresh(Box<dyn FnOnce(Result<Catalog, String>) + Send>),
@@ -73,9 +73,8 @@ pub fn start(
 }
 
 pub fn conditions(options: &Options) -> Conditions {
-    let default_compatibility = options.default_compatibility;
     Conditions {
-        default_compatibility,
+        default_compatibility: options.default_compatibility,
         version: options.node.version(),
         now_ms: now_ms(),
         history: History::default(),
@@ -84,21 +83,17 @@ pub fn conditions(options: &Options) -> Conditions {
     }
 }
 
-/// One request on the registry's thread.
-struct Task<'a> {
-    worker: &'a Worker,
-    request: &'a Arc<Request>,
-    caller: &'a Arc<dyn Caller>,
+pub fn failed() -> ApiError {
+    ApiError::new(500, "the registry failed to handle the request: see the log")
 }
 
 impl Worker {
     async fn run(self: Rc<Worker>, work: Work) {
         match work {
-            Work::Call { request, caller, reply, permit } => {
-                let task = Task { worker: &self, request: &request, caller: &caller };
-                let decision = task.run().await.unwrap_or_else(Decision::failed);
+            Work::Call(call, reply, permit) => {
+                let decision = self.call(&call).await.unwrap_or_else(Decision::failed);
                 // The client may have gone.
-                let _ = reply.send(decision.respond(&request, &*caller));
+                let _ = reply.send(decision.respond(&call.request, &*call.caller));
                 drop(permit);
             }
             Work::Read(_permit) => drop(self.store.read().await),
@@ -111,6 +106,38 @@ impl Worker {
         }
         self.charge();
         self.store.maintain_replicas().await;
+    }
+
+    async fn call(&self, call: &Arc<Call>) -> Result<Decision, ApiError> {
+        let decide = async |catalog: Catalog, conditions: Conditions| {
+            let call = call.clone();
+            self.decide(catalog, move |catalog| api::decide(catalog, &call.request, &*call.caller, &conditions)).await
+        };
+        let (route, mut conditions) = (&call.request.route, conditions(&self.options));
+        if *route == Route::ClusterId {
+            conditions.cluster_id = self.store.cluster_id().await?;
+            return decide(Catalog::default(), conditions).await;
+        }
+        // A known id is served even while the topic is unavailable.
+        let published = route.schema_id().and_then(|_| self.published.borrow().clone());
+        if let Some(snapshot) = published {
+            let decision = decide(snapshot.catalog, conditions.clone()).await?;
+            if decision.result.is_ok() {
+                return Ok(decision);
+            }
+        }
+        let snapshot = self.store.read().await?;
+        if matches!(route, Route::Mode(_)) {
+            conditions.is_read_only = self.store.is_read_only(&snapshot).await?;
+        }
+        // A request that is refused, or that changes nothing, creates no topic and waits for no writer.
+        let first = decide(snapshot.catalog, conditions).await?;
+        if first.changes.is_empty() {
+            return Ok(first);
+        }
+        let decide_again =
+            async |snapshot: &Snapshot| decide(snapshot.catalog.clone(), self.write_conditions(snapshot).await?).await;
+        Ok(self.store.write(decide_again).await.unwrap_or_else(|error| first.not_stored(error)))
     }
 
     async fn destination(&self) -> Result<Destination, ApiError> {
@@ -158,7 +185,7 @@ impl Worker {
                 Err(error) => decision.refused(error),
             }
         });
-        decided.await.map_err(|_| ApiError::new(500, "the registry failed to handle the request: see the log"))
+        decided.await.map_err(|_| failed())
     }
 
     fn charge(&self) {
@@ -166,49 +193,5 @@ impl Worker {
         if let Some(budget) = self.options.node.budget() {
             self.lease.borrow_mut().get_or_insert_with(|| budget.lease(memory::POOL)).resize(bytes);
         }
-    }
-}
-
-impl Task<'_> {
-    async fn run(&self) -> Result<Decision, ApiError> {
-        let (store, route) = (&self.worker.store, &self.request.route);
-        let mut conditions = conditions(&self.worker.options);
-        if *route == Route::ClusterId {
-            conditions.cluster_id = store.cluster_id().await?;
-            return self.decide(Catalog::default(), conditions).await;
-        }
-        if route.schema_id().is_some() {
-            return self.look_up_id(conditions).await;
-        }
-        let snapshot = store.read().await?;
-        if matches!(route, Route::Mode(_)) {
-            conditions.is_read_only = store.is_read_only(&snapshot).await?;
-        }
-        // A request that is refused, or that changes nothing, creates no topic and waits for no writer.
-        let first = self.decide(snapshot.catalog, conditions).await?;
-        if first.changes.is_empty() {
-            return Ok(first);
-        }
-        let decide = async |snapshot: &Snapshot| {
-            self.decide(snapshot.catalog.clone(), self.worker.write_conditions(snapshot).await?).await
-        };
-        Ok(store.write(decide).await.unwrap_or_else(|error| first.not_stored(error)))
-    }
-
-    /// A known id is served even while the topic is unavailable.
-    async fn look_up_id(&self, conditions: Conditions) -> Result<Decision, ApiError> {
-        let published = self.worker.published.borrow().clone();
-        if let Some(snapshot) = published {
-            let decision = self.decide(snapshot.catalog, conditions.clone()).await?;
-            if decision.result.is_ok() {
-                return Ok(decision);
-            }
-        }
-        self.decide(self.worker.store.read().await?.catalog, conditions).await
-    }
-
-    async fn decide(&self, catalog: Catalog, conditions: Conditions) -> Result<Decision, ApiError> {
-        let (request, caller) = (self.request.clone(), self.caller.clone());
-        self.worker.decide(catalog, move |catalog| api::decide(catalog, &request, &*caller, &conditions)).await
     }
 }
