@@ -104,10 +104,7 @@ impl Registry {
         if let Some(id) = request.route.schema_id()
             && let Some(catalog) = self.recent_catalog().await
             && request.text("format").is_none()
-            && catalog
-                .uses(id)
-                .next()
-                .is_some_and(|(_, version)| version.stored.size() + version.stored.contract_bytes() <= INLINE_BYTES_MAX)
+            && catalog.uses(id).next().is_some_and(|(_, version)| version.stored.total_bytes() <= INLINE_BYTES_MAX)
         {
             let decision = api::decide(&catalog, &request, &*caller, &worker::conditions(&self.0.options));
             if decision.result.is_ok() {

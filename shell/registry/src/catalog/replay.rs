@@ -28,17 +28,6 @@ impl Catalog {
         if key == Key::Other {
             return Ok(());
         }
-        let (Key::Config(subject) | Key::Mode(subject)) = &key else {
-            return self.apply((key, key_bytes), value, timestamp_ms);
-        };
-        let subject = subject.clone();
-        self.bytes -= self.settings_bytes(&subject);
-        let applied = self.apply((key, key_bytes), value, timestamp_ms);
-        self.bytes += self.settings_bytes(&subject);
-        applied
-    }
-
-    fn apply(&mut self, (key, key_bytes): (Key, &[u8]), value: Option<&[u8]>, timestamp_ms: i64) -> Result<(), String> {
         if key.encode() != key_bytes {
             let spelling = (key.clone(), key_bytes.to_vec());
             if value.is_some() {
@@ -49,12 +38,17 @@ impl Catalog {
         }
         self.unreadable.remove(&key);
         self.rejected.remove(&key);
+        self.bytes -= self.settings_bytes(&key);
         // Karapace deletes with an empty value.
-        let Some(value) = value.filter(|value| !value.is_empty()) else {
-            self.remove(&key);
-            return Ok(());
+        let applied = match value.filter(|value| !value.is_empty()) {
+            Some(value) => self.put(&key, value, timestamp_ms),
+            None => {
+                self.remove(&key);
+                Ok(None)
+            }
         };
-        match self.put(&key, value, timestamp_ms) {
+        self.bytes += self.settings_bytes(&key);
+        match applied {
             Ok(conflict) => conflict.map_or(Ok(()), Err),
             Err(why) => {
                 let why =

@@ -1,6 +1,7 @@
 //! Estimates the memory of the catalog.
 
 use super::{Catalog, Config, Packed, Place, Stored, Version};
+use crate::records::Key;
 use crate::subject::Subject;
 use schema::frame::SchemaId;
 use std::sync::Arc;
@@ -30,8 +31,9 @@ impl Catalog {
         VERSION_BYTES + place.0.as_str().len() + if is_shared { 0 } else { schema_bytes(&version.stored) }
     }
 
-    /// The config and the mode of a subject.
-    pub(super) fn settings_bytes(&self, subject: &Subject) -> usize {
+    /// The config and the mode of the subject, if the key is that of either.
+    pub(super) fn settings_bytes(&self, key: &Key) -> usize {
+        let (Key::Config(subject) | Key::Mode(subject)) = key else { return 0 };
         let config = self.configs.get(subject).map_or(0, |config| setting_bytes(subject, Some(config)));
         config + self.modes.get(subject).map_or(0, |_| setting_bytes(subject, None))
     }
@@ -39,7 +41,7 @@ impl Catalog {
 
 fn schema_bytes(stored: &Stored) -> usize {
     let references = stored.references.iter().map(|it| REFERENCE_BYTES + it.name.len() + 2 * it.subject.len());
-    SCHEMA_BYTES + stored.size() + stored.contract_bytes() + references.sum::<usize>()
+    SCHEMA_BYTES + stored.total_bytes() + references.sum::<usize>()
 }
 
 fn setting_bytes(subject: &Subject, config: Option<&Packed<Config>>) -> usize {

@@ -43,9 +43,9 @@ impl Stored {
         self.rule_set.as_ref().map(Packed::get)
     }
 
-    /// The bytes of its metadata and rules.
-    pub(crate) fn contract_bytes(&self) -> usize {
-        self.metadata.as_ref().map_or(0, Packed::bytes) + self.rule_set.as_ref().map_or(0, Packed::bytes)
+    /// The bytes of its text, metadata and rules.
+    pub(crate) fn total_bytes(&self) -> usize {
+        self.size() + self.metadata.as_ref().map_or(0, Packed::bytes) + self.rule_set.as_ref().map_or(0, Packed::bytes)
     }
 
     /// The subject and version of each reference.

@@ -104,7 +104,7 @@ impl Destination {
         if let Some(known) = self.catalog.version(&source.place).filter(|known| known.stored == *stored) {
             *stored = known.stored.clone();
         } else if let Some(room) = &self.room_bytes {
-            let left = room.get().checked_sub(stored.size() + stored.contract_bytes());
+            let left = room.get().checked_sub(stored.total_bytes());
             room.set(
                 left.ok_or_else(|| format!("the source's schemas exceed the registry's memory: raise {SETTING}"))?,
             );

@@ -117,7 +117,7 @@ impl Plan {
         if !(0..=IMPORTED_ID_MAX).contains(&id) || source.number() < 1 || subject.name().is_empty() {
             return Some(format!("it needs a subject, a positive version number and an id up to {IMPORTED_ID_MAX}"));
         }
-        if stored.size() + stored.contract_bytes() > BODY_BYTES_MAX {
+        if stored.total_bytes() > BODY_BYTES_MAX {
             return Some(format!("it has more than {BODY_BYTES_MAX} bytes"));
         }
         if stored.metadata().is_some_and(|metadata| !metadata.sensitive.is_empty()) {
