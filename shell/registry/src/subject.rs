@@ -1,6 +1,6 @@
 //! Subject names and their contexts.
 
-use serde::{Deserialize, Serialize};
+use serde::Deserialize;
 use std::fmt;
 use std::sync::Arc;
 
@@ -10,8 +10,8 @@ pub const GLOBAL_CONTEXT: &str = ":.__GLOBAL:";
 const NAME_BYTES_MAX: usize = 1024;
 
 /// `name` in the default context, and otherwise `:.context:name`. Without a name, it stands for its whole context.
-#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-#[serde(from = "String", into = "String")]
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Deserialize)]
+#[serde(from = "String")]
 pub struct Subject(Arc<str>);
 
 impl Subject {
@@ -75,12 +75,6 @@ fn split(text: &str) -> (&str, &str) {
 impl From<String> for Subject {
     fn from(text: String) -> Subject {
         Subject::new(&text)
-    }
-}
-
-impl From<Subject> for String {
-    fn from(subject: Subject) -> String {
-        subject.as_str().to_owned()
     }
 }
 

@@ -1,9 +1,8 @@
 //! Finds the version that already has a proposed schema, by the rules of Confluent's registry and of Karapace.
 
+use super::Call;
 use super::error::ApiError;
 use super::proposal::Proposal;
-use super::{Call, resource};
-use crate::Action;
 use crate::catalog::{Metadata, Place, RuleSet, Stored, VERSION_PROPERTY, Version};
 use schema::Matcher;
 use schema::frame::SchemaId;
@@ -66,9 +65,8 @@ impl<'a> Call<'a> {
     /// Whether a subject that the caller may read has the proposed text and references, in any layout.
     pub(super) fn is_stored(&self, proposal: &Proposal) -> Result<bool, ApiError> {
         let (wanted, references) = (&proposal.stored, self.references(&proposal.stored));
-        let is_readable = |place: &Place| self.caller.is_allowed(Action::Read, resource(&place.0));
         let all = self.catalog.all_versions().filter(|(_, it)| it.stored.format == wanted.format);
-        let all = all.filter(|(place, it)| self.references(&it.stored) == references && is_readable(place));
+        let all = all.filter(|(place, it)| self.references(&it.stored) == references && self.may_read(&place.0));
         let versions: Vec<(i32, &Version)> = all.map(|(place, version)| (place.1, version)).collect();
         if self.twin(proposal, wanted).is_some_and(|twin| versions.iter().any(|(_, it)| it.stored == twin.stored)) {
             return Ok(true);

@@ -149,7 +149,7 @@ impl Call<'_> {
             Route::ServerVersion => Ok(json!({ "version": self.conditions.version, "commitId": "vltava" })),
             Route::Types => Ok(json!(Format::ALL.map(Format::name))),
             Route::Schema(id) => self.schema(*id),
-            Route::SchemaText(id) => return self.schema(schema::frame::SchemaId::Id(*id)).map(text_of),
+            Route::SchemaText(id) => return self.schema(*id).map(text_of),
             Route::SubjectsOfId(id) => self.subjects_of_id(*id),
             Route::VersionsOfId(id) => self.versions_of_id(*id),
             Route::IdsOfGuid(guid) => self.ids_of_guid(*guid),

@@ -24,7 +24,7 @@ pub enum Route {
     ServerVersion,
     Types,
     Schema(SchemaId),
-    SchemaText(i32),
+    SchemaText(SchemaId),
     SubjectsOfId(i32),
     VersionsOfId(i32),
     IdsOfGuid(Guid),
@@ -141,10 +141,7 @@ fn count_values(json: &[u8]) -> usize {
 impl Route {
     /// The id whose schema is requested. That never changes, so any snapshot that has it will do.
     pub fn schema_id(&self) -> Option<SchemaId> {
-        if let Route::Schema(id) = self {
-            return Some(*id);
-        }
-        if let Route::SchemaText(id) = self { Some(SchemaId::Id(*id)) } else { None }
+        if let Route::Schema(id) | Route::SchemaText(id) = self { Some(*id) } else { None }
     }
 }
 
@@ -167,7 +164,7 @@ fn route(method: &str, path: &[&str], context: &str) -> Result<Route, ApiError> 
         ("GET", ["schemas"]) => Route::Schemas,
         ("GET", ["schemas", "types"]) => Route::Types,
         ("GET", ["schemas", "ids", number]) => Route::Schema(SchemaId::Id(id(number)?)),
-        ("GET", ["schemas", "ids", number, "schema"]) => Route::SchemaText(id(number)?),
+        ("GET", ["schemas", "ids", number, "schema"]) => Route::SchemaText(SchemaId::Id(id(number)?)),
         ("GET", ["schemas", "ids", number, "subjects"]) => Route::SubjectsOfId(id(number)?),
         ("GET", ["schemas", "ids", number, "versions"]) => Route::VersionsOfId(id(number)?),
         ("GET", ["schemas", "guids", text]) => Route::Schema(SchemaId::Guid(guid(text)?)),

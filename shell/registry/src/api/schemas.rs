@@ -65,8 +65,8 @@ impl<'a> Call<'a> {
     }
 
     pub(super) fn versions_of_id(&self, id: i32) -> Reply {
-        let places = self.visible_uses(id)?.map(|(place, _)| json!({ "subject": place.0, "version": place.1 }));
-        Ok(self.request.page(places)?.collect())
+        let places = self.request.page(self.visible_uses(id)?)?;
+        Ok(places.map(|(place, _)| json!({ "subject": place.0.as_str(), "version": place.1 })).collect())
     }
 
     pub(super) fn ids_of_guid(&self, guid: Guid) -> Reply {
@@ -119,7 +119,7 @@ impl<'a> Call<'a> {
     /// A version in a response, in the request's `format`.
     pub(super) fn describe(&self, (subject, number): &Place, version: &Version) -> Reply {
         let mut fields = Value::from(version.stored.fields());
-        fields["subject"] = json!(subject);
+        fields["subject"] = json!(subject.as_str());
         fields["version"] = json!(number);
         fields["id"] = json!(version.id);
         fields["guid"] = json!(version.guid.to_string());
