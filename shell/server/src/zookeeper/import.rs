@@ -20,7 +20,7 @@ pub fn read(at: &ZooKeeper) -> Result<Tree, String> {
 pub fn read_roots(at: &ZooKeeper, roots: &[&str], connect_max: Duration) -> Result<Tree, String> {
     let describe = |why: String| format!("ZooKeeper at {}: {why}", at.servers);
     executor::block_on(async {
-        let client = session::open(at, connect_max).await.map_err(describe)?;
+        let client = session::open(at, connect_max).await.map_err(|error| describe(error.explain(at)))?;
         read_below(&client, &at.path, roots).await.map_err(|error| describe(session::explain(at, &error)))
     })
 }

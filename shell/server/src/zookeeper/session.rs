@@ -10,26 +10,39 @@ use tokio::time::timeout;
 use vltava_client::stores::Identity;
 use zookeeper_client::{Client, Connector, Error, SaslOptions, TlsOptions};
 
+/// Why there is no session.
+pub enum OpenError {
+    /// The settings are unusable, or the test handshake failed.
+    Setup(String),
+    Client(Error),
+}
+
+impl OpenError {
+    pub fn explain(self, to: &ZooKeeper) -> String {
+        match self {
+            OpenError::Setup(why) => why,
+            OpenError::Client(error) => explain(to, &error),
+        }
+    }
+}
+
 /// Opens a session within `wait_max`.
-pub async fn open(to: &ZooKeeper, wait_max: Duration) -> Result<Client, String> {
-    let security = to.security.as_ref().map_err(Clone::clone)?;
+pub async fn open(to: &ZooKeeper, wait_max: Duration) -> Result<Client, OpenError> {
+    let security = to.security.as_ref().map_err(|why| OpenError::Setup(why.clone()))?;
     let mut connector = Client::connector().with_session_timeout(to.session_timeout);
     if let Some(Login { username, password }) = &security.login {
         connector = connector.with_sasl(SaslOptions::digest_md5(username.clone(), password.0.clone()));
     }
     let opened = async {
         match &security.tls {
-            None => connector.connect(&to.servers).await.map_err(|error| explain(to, &error)),
+            None => connector.connect(&to.servers).await.map_err(OpenError::Client),
             Some(tls) => {
-                let connector = secure(connector, tls, &to.servers).await?;
-                connector.secure_connect(&to.servers).await.map_err(|error| explain(to, &error))
+                let connector = secure(connector, tls, &to.servers).await.map_err(OpenError::Setup)?;
+                connector.secure_connect(&to.servers).await.map_err(OpenError::Client)
             }
         }
     };
-    match timeout(wait_max, opened).await {
-        Ok(opened) => opened,
-        Err(_) => Err(explain(to, &Error::Timeout)),
-    }
+    timeout(wait_max, opened).await.unwrap_or(Err(OpenError::Client(Error::Timeout)))
 }
 
 /// Enables TLS after a test handshake: the client library would retry until its timeout without reporting the cause.

@@ -1,7 +1,8 @@
 //! A session rooted at the cluster's chroot path, and the ACLs of the znodes that it creates.
 
 use crate::config::ZooKeeper;
-use crate::zookeeper::session;
+use crate::runtime::executor;
+use crate::zookeeper::session::{self, OpenError};
 use std::ops::Deref;
 use std::time::Duration;
 use tokio::time::timeout;
@@ -53,7 +54,16 @@ impl Session {
     }
 }
 
-pub(super) async fn connect(to: &ZooKeeper) -> Result<Session, String> {
+/// Runs `work` in a session of its own, and blocks until it ends. An error names the ensemble.
+pub(super) fn with_session<T>(
+    to: &ZooKeeper,
+    work: impl AsyncFnOnce(Session) -> Result<T, String>,
+) -> Result<T, String> {
+    let run = async { work(connect(to).await.map_err(|error| error.explain(to))?).await };
+    executor::block_on(run).map_err(|why| format!("zookeeper.connect: {to}: {why}"))
+}
+
+pub(super) async fn connect(to: &ZooKeeper) -> Result<Session, OpenError> {
     let client = session::open(to, CONNECT_MAX).await?;
     let sets_acls = to.security.as_ref().is_ok_and(|security| security.sets_acls);
     let whole = Session { client, sets_acls };
@@ -61,9 +71,9 @@ pub(super) async fn connect(to: &ZooKeeper) -> Result<Session, String> {
         return Ok(whole);
     }
     let created = whole.mkdir(&to.path, &whole.create_options(CreateMode::Persistent, "/")).await;
-    created.map_err(|error| session::explain(to, &error))?;
-    let client = whole.client.chroot(to.path.clone()).map_err(|_| format!("invalid chroot path {}", to.path))?;
-    Ok(Session { client, sets_acls })
+    created.map_err(OpenError::Client)?;
+    let invalid = || OpenError::Setup(format!("invalid chroot path {}", to.path));
+    Ok(Session { client: whole.client.chroot(to.path.clone()).map_err(|_| invalid())?, sets_acls })
 }
 
 /// Closes the session, so that its ephemeral znodes disappear without waiting for the session timeout.

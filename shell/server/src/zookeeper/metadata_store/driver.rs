@@ -5,7 +5,7 @@ use super::chroot::{Session, close, connect};
 use super::writes::{failure, write};
 use crate::config::ZooKeeper;
 use crate::runtime::mailbox::{Mail, Mailbox};
-use crate::zookeeper::session::explain;
+use crate::zookeeper::session::OpenError;
 use broker::LatencyHistogram;
 use broker::zookeeper_log::{Answer, Input, Node, Operation, session_of};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -67,11 +67,12 @@ pub async fn run(
         let client = match connect(&to).await {
             Ok(client) => client,
             Err(error) => {
-                let is_refused = error == explain(&to, &Error::AuthFailed);
+                let is_refused = matches!(error, OpenError::Client(Error::AuthFailed));
                 metrics.update(|metrics| metrics.authentication_failures += u64::from(is_refused));
                 if !std::mem::replace(&mut has_warned, true) {
                     tracing::warn!(
-                        "cannot connect to ZooKeeper at {to}, so the cluster metadata cannot change: {error}"
+                        "cannot connect to ZooKeeper at {to}, so the cluster metadata cannot change: {}",
+                        error.explain(&to)
                     );
                 }
                 sleep(RETRY).await;

@@ -1,6 +1,6 @@
 //! Initializes the znodes of a new cluster, or of a Kafka cluster that is taken over in place.
 
-use super::chroot::{ROOT, Session, close, connect};
+use super::chroot::{ROOT, Session, close, connect, with_session};
 use crate::config::ZooKeeper;
 use crate::runtime::executor;
 use crate::zookeeper::import::read_below;
@@ -36,7 +36,7 @@ const CLUSTER_ID: &str = "/cluster/id";
 pub fn prepare(to: &ZooKeeper, settings: &Settings) -> Result<Text, String> {
     let describe = |error: Error| format!("zookeeper.connect: {to}: {}", session::explain(to, &error));
     executor::block_on(async {
-        let client = connect(to).await.map_err(|why| format!("zookeeper.connect: {to}: {why}"))?;
+        let client = connect(to).await.map_err(|error| format!("zookeeper.connect: {to}: {}", error.explain(to)))?;
         let tiered = tiered_topics(&read_below(&client, "", &[TOPIC_CONFIGS]).await.map_err(describe)?);
         let known = root_data(&client).await.map_err(describe)?;
         let is_new = known.is_none();
@@ -89,12 +89,9 @@ pub fn prepare(to: &ZooKeeper, settings: &Settings) -> Result<Text, String> {
 
 /// The cluster's current metadata. `None` if the log is damaged, which the running broker reports.
 pub fn read_metadata(to: &ZooKeeper) -> Result<Option<Image>, String> {
-    let describe = |why: String| format!("zookeeper.connect: {to}: {why}");
-    executor::block_on(async {
-        let client = connect(to).await.map_err(describe)?;
+    with_session(to, async |client| {
         for _ in 0..READ_ATTEMPTS {
-            let tree =
-                read_below(&client, "", &[ROOT]).await.map_err(|error| describe(session::explain(to, &error)))?;
+            let tree = read_below(&client, "", &[ROOT]).await.map_err(|error| session::explain(to, &error))?;
             if let Some(image) = broker::metadata_in_zookeeper(&tree) {
                 return Ok(Some(image));
             }
@@ -106,16 +103,14 @@ pub fn read_metadata(to: &ZooKeeper) -> Result<Option<Image>, String> {
 /// Takes over a Kafka cluster in place by writing the initial `state`, whose last znode commits it. The first broker
 /// does this for all, and deletes any log from an earlier Vltava run.
 pub fn begin(to: &ZooKeeper, state: &[(String, Bytes)]) -> Result<(), String> {
-    let describe = |why: String| format!("zookeeper.connect: {to}: {why}");
-    executor::block_on(async {
-        let client = connect(to).await.map_err(describe)?;
+    with_session(to, async |client| {
         let begun = match timeout(TAKEOVER_MAX, lock_takeover(&client)).await {
             Ok(Ok(())) => write_initial_state(&client, state).await,
             Ok(Err(error)) => Err(error),
-            Err(_) => return Err(describe("timed out waiting for another node's takeover to finish".to_owned())),
+            Err(_) => return Err("timed out waiting for another node's takeover to finish".to_owned()),
         };
         close(client).await;
-        begun.map_err(|error| describe(session::explain(to, &error)))
+        begun.map_err(|error| session::explain(to, &error))
     })
 }
 
@@ -165,11 +160,7 @@ async fn warn_about_open_acls(client: &Session, to: &ZooKeeper) -> Result<(), Er
 
 /// The data of `ROOT`, or None if Vltava has never used this chroot.
 async fn root_data(client: &Client) -> Result<Option<Vec<u8>>, Error> {
-    match client.get_data(ROOT).await {
-        Ok((data, _)) => Ok(Some(data)),
-        Err(Error::NoNode) => Ok(None),
-        Err(error) => Err(error),
-    }
+    client.get_data(ROOT).await.map(|(data, _)| Some(data)).or_else(|error| missing(error, None))
 }
 
 /// Creates the znodes that do not exist yet.

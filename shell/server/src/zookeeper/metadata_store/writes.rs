@@ -1,8 +1,7 @@
 //! Writes znode changes in transactions, and classifies ZooKeeper's errors.
 
-use super::chroot::{Session, connect};
+use super::chroot::{Session, with_session};
 use crate::config::ZooKeeper;
-use crate::runtime::executor;
 use broker::zookeeper_log::repair::Rewrite;
 use broker::zookeeper_log::{Answer, Change, Failure, NODE_BYTES_MAX, ZNODE_BYTES_MAX};
 use zookeeper_client::{CreateMode, Error, MultiWriteError};
@@ -12,20 +11,14 @@ const CHANGES_AT_ONCE: usize = 200;
 
 /// Applies the changes in order.
 pub fn change(to: &ZooKeeper, changes: &[Change]) -> Result<(), String> {
-    let describe = |why: String| format!("zookeeper.connect: {to}: {why}");
-    executor::block_on(async {
-        let client = connect(to).await.map_err(describe)?;
-        write_all(&client, changes).await.map_err(describe)
-    })
+    with_session(to, async |client| write_all(&client, changes).await)
 }
 
 /// Replaces the metadata log; brokers may be running.
 pub fn rewrite(to: &ZooKeeper, rewrite: &Rewrite) -> Result<(), String> {
-    let describe = |why: String| format!("zookeeper.connect: {to}: {why}; run the command again");
-    executor::block_on(async {
-        let client = connect(to).await.map_err(describe)?;
-        write_all(&client, &rewrite.prepare).await.map_err(describe)?;
-        write(&client, &rewrite.commit).await.map_err(|failure| describe(write_error(&rewrite.commit, &failure)))?;
+    let rewritten = with_session(to, async |client| {
+        write_all(&client, &rewrite.prepare).await?;
+        write(&client, &rewrite.commit).await.map_err(|failure| write_error(&rewrite.commit, &failure))?;
         for changes in rewrite.cleanup.chunks(CHANGES_AT_ONCE) {
             let deletions: Vec<_> = changes.iter().map(|change| client.delete(change.path(), None)).collect();
             for deletion in deletions {
@@ -34,7 +27,8 @@ pub fn rewrite(to: &ZooKeeper, rewrite: &Rewrite) -> Result<(), String> {
             }
         }
         Ok(())
-    })
+    });
+    rewritten.map_err(|why| format!("{why}; run the command again"))
 }
 
 /// Writes in order, in as many transactions as it takes.
