@@ -79,15 +79,21 @@ fn excerpt(visit_lines: impl Fn(&mut dyn FnMut(&str) -> fmt::Result) -> fmt::Res
 }
 
 /// Removes the user information and the query of each URL. Errors quote URLs, and those may be signed or have a password.
+///
+/// An `@` after a `?` ends either a password that has a `?`, or a part of the query. Only the scheme of such a URL is kept.
 #[must_use]
 pub fn without_url_secrets(text: &str) -> String {
     let mut clean = String::with_capacity(text.len());
-    for word in text.split_inclusive(char::is_whitespace) {
+    for word in text.split_inclusive(|letter: char| letter.is_ascii_whitespace()) {
         let Some((scheme, rest)) = word.split_once("://") else {
             clean.push_str(word);
             continue;
         };
-        let (url, space) = rest.split_at(rest.trim_end().len());
+        let (url, space) = rest.split_at(rest.trim_ascii_end().len());
+        if url.split_once('?').is_some_and(|(_, query)| query.contains('@')) {
+            clean.extend([scheme, "://(withheld)", space]);
+            continue;
+        }
         let (url, query) = url.split_once('?').map_or((url, ""), |(url, _)| (url, "?(withheld)"));
         let (user, url) = url.rsplit_once('@').map_or(("", url), |(_, url)| ("(withheld)@", url));
         clean.extend([scheme, "://", user, url, query, space]);
@@ -101,9 +107,13 @@ mod tests {
 
     #[test]
     fn urls_lose_their_credentials_and_queries() {
-        let text = "GET https://id:pa/s@s@host/a?sig=x@y failed\nPLAINTEXT://a:9092 s3://b/c?k\n";
+        let text = "GET https://id:pa/s@s@host/a?sig=x failed\nPLAINTEXT://a:9092 s3://b/c?k\n";
         let clean = "GET https://(withheld)@host/a?(withheld) failed\nPLAINTEXT://a:9092 s3://b/c?(withheld)\n";
         assert_eq!(without_url_secrets(text), clean);
+        for ambiguous in ["https://id:pa/s@s@host/a?sig=x@y", "https://id:pa?ss@host/a"] {
+            assert_eq!(without_url_secrets(ambiguous), "https://(withheld)");
+        }
+        assert_eq!(without_url_secrets("https://id:pa\u{a0}ss@host"), "https://(withheld)@host");
     }
 
     #[test]

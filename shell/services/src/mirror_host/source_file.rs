@@ -5,9 +5,8 @@
 //! The file is read again after a connection failure. The metadata stores only its name.
 
 use operations::schemas::is_registry_property;
-use regex_lite::Regex;
+use server::diagnostics::without_url_secrets;
 use std::path::Path;
-use std::sync::LazyLock;
 use vltava_client::sources::{Providers, misspelling_of, parse_options, read_properties_text, resolve_all};
 use vltava_client::{ADMIN, AdminConfig, NodeId, definitions};
 
@@ -125,13 +124,6 @@ fn without_placeholder(message: &str) -> String {
     parts.map_or_else(|| message.to_owned(), |(name, why)| format!("{name}cannot resolve a placeholder{why}"))
 }
 
-/// Removes the credentials and the query from each URL, such as that of a token endpoint.
-pub fn without_url_secrets(message: &str) -> String {
-    static URL: LazyLock<Regex> =
-        LazyLock::new(|| Regex::new(r"://(?:\S*@)?([^\s?]*)(?:\?\S*)?").expect("the pattern is valid"));
-    URL.replace_all(message, "://$1").into_owned()
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -172,6 +164,7 @@ mod tests {
             let error = config(&format!("{PLAIN}{line}")).expect_err(line);
             assert!(error.contains(expected) && !error.contains("hunter2"), "{error}");
         }
-        assert_eq!(without_url_secrets("https://a:b@idp/token?key=c is down"), "https://idp/token is down");
+        let clean = without_url_secrets("https://a:b@idp/token?key=c is down");
+        assert_eq!(clean, "https://(withheld)@idp/token?(withheld) is down");
     }
 }

@@ -1,7 +1,7 @@
 //! Sends the worker's requests through the admin client.
 
-use super::source_file::without_url_secrets;
 use mirror::{LocalBoxFuture, Transport};
+use server::diagnostics::without_url_secrets;
 use std::cell::RefCell;
 use std::rc::Rc;
 use std::time::{Duration, Instant};
