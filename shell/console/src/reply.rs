@@ -6,8 +6,6 @@ use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::Response;
 use serde_json::Value;
 use std::io;
-use std::pin::Pin;
-use std::task::{Context, Poll};
 use tokio::sync::mpsc;
 
 /// The chunks that wait for a slow reader. The producer waits beyond that.
@@ -42,8 +40,9 @@ pub fn attachment(mut response: Response) -> Response {
 pub struct Sink(mpsc::Sender<io::Result<Bytes>>);
 
 pub fn stream(content_type: &'static str) -> (Sink, Response) {
-    let (sender, receiver) = mpsc::channel(CHUNKS_MAX);
-    (Sink(sender), with_type(content_type, Body::from_stream(Chunks(receiver))))
+    let (sender, mut receiver) = mpsc::channel::<io::Result<Bytes>>(CHUNKS_MAX);
+    let chunks = futures_util::stream::poll_fn(move |context| receiver.poll_recv(context));
+    (Sink(sender), with_type(content_type, Body::from_stream(chunks)))
 }
 
 impl Sink {
@@ -63,15 +62,5 @@ impl Sink {
 
     pub async fn closed(&self) {
         self.0.closed().await;
-    }
-}
-
-struct Chunks(mpsc::Receiver<io::Result<Bytes>>);
-
-impl futures_core::Stream for Chunks {
-    type Item = io::Result<Bytes>;
-
-    fn poll_next(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<Self::Item>> {
-        self.0.poll_recv(context)
     }
 }

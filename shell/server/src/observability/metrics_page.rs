@@ -14,11 +14,10 @@ use axum::extract::State;
 use axum::http::header;
 use axum::response::{IntoResponse, Response};
 use broker::types::memory::{Budget, Lease, Pool};
+use futures_util::{StreamExt, stream};
 use std::convert::Infallible;
 use std::fmt;
-use std::pin::Pin;
 use std::sync::{Arc, PoisonError, Weak};
-use std::task::{Context, Poll};
 use std::time::Duration;
 use tokio::sync::{Mutex, OnceCell, mpsc};
 use tokio::time::timeout;
@@ -81,10 +80,15 @@ async fn body(sources: &Sources) -> Result<Body, String> {
         drop(scrape_memory);
     });
     let first = rest.recv().await.ok_or("encoding the metrics failed\n")?;
-    Ok(match first.len() < CHUNK_BYTES {
-        true => Body::from(charged(budget, first, None)),
-        false => Body::from_stream(Chunks { first: Some(first), rest, _memory: memory }),
-    })
+    if first.len() < CHUNK_BYTES {
+        return Ok(Body::from(charged(budget, first, None)));
+    }
+    let chunks = stream::iter([first]).chain(stream::poll_fn(move |context| rest.poll_recv(context)));
+    Ok(Body::from_stream(chunks.map(move |chunk| {
+        // The body owns the lease until it is dropped.
+        let _memory = &memory;
+        Ok::<Bytes, Infallible>(chunk)
+    })))
 }
 
 fn send_chunks(scrape: Arc<Scrape>, sender: &mpsc::Sender<Bytes>) -> fmt::Result {
@@ -95,23 +99,6 @@ fn send_chunks(scrape: Arc<Scrape>, sender: &mpsc::Sender<Bytes>) -> fmt::Result
         if chunk.len() < CHUNK_BYTES { Ok(()) } else { send(std::mem::take(&mut chunk)) }
     })?;
     send(chunk)
-}
-
-struct Chunks {
-    first: Option<Bytes>,
-    rest: mpsc::Receiver<Bytes>,
-    _memory: Lease,
-}
-
-impl futures_core::Stream for Chunks {
-    type Item = Result<Bytes, Infallible>;
-
-    fn poll_next(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<Self::Item>> {
-        match self.first.take() {
-            Some(first) => Poll::Ready(Some(Ok(first))),
-            None => self.rest.poll_recv(context).map(|chunk| chunk.map(Ok)),
-        }
-    }
 }
 
 /// Waits until the bytes fit, or little is in use beside the scrape's `own` bytes. Metrics matter most when memory is short.

@@ -9,16 +9,13 @@ use super::errors::{cause, classify, is_archived, is_beyond_end, is_bucket_missi
 use super::versions::Versioning;
 use broker::remote::{Bucket, Error, ErrorKind, Result};
 use bytes::Bytes;
-use futures_core::Stream;
+use futures_util::{StreamExt, TryStreamExt, stream};
 use object_store::path::Path;
 use object_store::{GetOptions, GetResult, GetResultPayload, ObjectStore, ObjectStoreExt};
-use std::future::poll_fn;
 use std::ops::{ControlFlow, Range};
 use std::os::unix::fs::FileExt;
-use std::pin::Pin;
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
-use std::task::{Context, Poll};
 use std::time::Duration;
 use tokio::runtime::{Builder, Handle, Runtime};
 use tokio::sync::oneshot;
@@ -156,7 +153,7 @@ impl ObjectBucket {
                 Some(after) => store.list_with_offset(Some(&prefix), &self.path(after)?),
                 None => store.list(Some(&prefix)),
             };
-            while let Some(object) = poll_fn(|context| objects.as_mut().poll_next(context)).await.transpose()? {
+            while let Some(object) = objects.try_next().await? {
                 if visit(self.key(&object.location), object.size).is_break() {
                     break;
                 }
@@ -268,8 +265,8 @@ impl Bucket for ObjectBucket {
         directories.into_iter().for_each(|directory| self.remove_abandoned_uploads(directory));
         let paths: Vec<_> = keys.iter().map(|key| self.path(key)).collect();
         self.request(Operation::Delete, first, async {
-            let mut deleted = self.store()?.delete_stream(Box::pin(Ready(paths.into_iter())));
-            while let Some(result) = poll_fn(|context| deleted.as_mut().poll_next(context)).await {
+            let mut deleted = self.store()?.delete_stream(stream::iter(paths).boxed());
+            while let Some(result) = deleted.next().await {
                 match result {
                     Ok(_) => {}
                     Err(error) if classify(&error) == ErrorKind::NotFound => {}
@@ -319,7 +316,7 @@ fn listing_bounds(directory: &str, keys: &Range<&str>) -> (Option<String>, Optio
 async fn visit_body(object: GetResult, visit: &mut dyn FnMut(&[u8]) -> Result<()>) -> object_store::Result<Result<()>> {
     match object.payload {
         GetResultPayload::Stream(mut pieces) => {
-            while let Some(piece) = poll_fn(|context| pieces.as_mut().poll_next(context)).await.transpose()? {
+            while let Some(piece) = pieces.try_next().await? {
                 if let Err(error) = visit(&piece) {
                     return Ok(Err(error));
                 }
@@ -339,15 +336,4 @@ async fn visit_body(object: GetResult, visit: &mut dyn FnMut(&[u8]) -> Result<()
         }
     }
     Ok(Ok(()))
-}
-
-/// The items of an iterator as a stream.
-struct Ready<I>(I);
-
-impl<I: Iterator + Unpin> Stream for Ready<I> {
-    type Item = I::Item;
-
-    fn poll_next(mut self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<Option<I::Item>> {
-        Poll::Ready(self.0.next())
-    }
 }
