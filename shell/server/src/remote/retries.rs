@@ -10,7 +10,6 @@ use super::archive::ColdObjects;
 use super::timeouts::Timeouts;
 use object_store::ClientOptions;
 use object_store::client::{HttpClient, HttpConnector, HttpError, HttpRequest, HttpResponse, HttpService};
-use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::{Duration, Instant};
@@ -52,21 +51,9 @@ struct Retrying {
     has_given_up: AtomicBool,
 }
 
+#[async_trait::async_trait]
 impl HttpService for Retrying {
-    fn call<'a, 'future>(
-        &'a self,
-        request: HttpRequest,
-    ) -> Pin<Box<dyn Future<Output = Result<HttpResponse, HttpError>> + Send + 'future>>
-    where
-        'a: 'future,
-        Self: 'future,
-    {
-        Box::pin(self.send(request))
-    }
-}
-
-impl Retrying {
-    async fn send(&self, request: HttpRequest) -> Result<HttpResponse, HttpError> {
+    async fn call(&self, request: HttpRequest) -> Result<HttpResponse, HttpError> {
         let (started, mut pause, mut attempts) = (Instant::now(), FIRST_PAUSE, 0);
         loop {
             let result = match self.attempt(request.clone()).await {
@@ -90,7 +77,9 @@ impl Retrying {
             pause = PAUSE_MAX.min(pause * 2);
         }
     }
+}
 
+impl Retrying {
     /// Also returns whether the response is a transient error. The library resumes the download of an object, but of nothing else.
     async fn attempt(&self, request: HttpRequest) -> Result<(HttpResponse, bool), HttpError> {
         let mut query = request.uri().query().unwrap_or_default().split('&');

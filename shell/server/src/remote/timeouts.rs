@@ -10,7 +10,6 @@ use object_store::ClientOptions;
 use object_store::client::{
     HttpClient, HttpConnector, HttpError, HttpErrorKind, HttpRequest, HttpResponse, HttpService, ReqwestConnector,
 };
-use std::pin::Pin;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
@@ -55,18 +54,12 @@ struct Clients {
     allowances: [Mutex<Duration>; usize::BITS as usize],
 }
 
+#[async_trait::async_trait]
 impl HttpService for Clients {
-    fn call<'a, 'future>(
-        &'a self,
-        request: HttpRequest,
-    ) -> Pin<Box<dyn Future<Output = Result<HttpResponse, HttpError>> + Send + 'future>>
-    where
-        'a: 'future,
-        Self: 'future,
-    {
+    async fn call(&self, request: HttpRequest) -> Result<HttpResponse, HttpError> {
         match request.body().content_length() {
-            0 => Box::pin(self.downloads.execute(request)),
-            bytes => Box::pin(self.upload(request, bytes)),
+            0 => self.downloads.execute(request).await,
+            bytes => self.upload(request, bytes).await,
         }
     }
 }
