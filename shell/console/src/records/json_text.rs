@@ -1,8 +1,9 @@
 //! Keeps the text of a key, value or header that is given as JSON. Parsing and printing it would sort its keys and round
 //! its numbers.
 
-use serde::de::IgnoredAny;
-use serde_json::{Deserializer, Value};
+use serde_json::Value;
+use serde_json::value::RawValue;
+use std::collections::BTreeMap;
 
 /// Replaces such parts of `record` with strings of their text. `body` is the request in which it is the member `record`.
 pub fn keep_as_sent(record: &mut Value, body: &str) {
@@ -10,8 +11,9 @@ pub fn keep_as_sent(record: &mut Value, body: &str) {
     quote(record, text, "key");
     quote(record, text, "value");
     if let (Some(Value::Array(headers)), Some(text)) = (record.get_mut("headers"), member(text, "headers")) {
-        for (header, text) in headers.iter_mut().zip(tokens(text)) {
-            quote(header, text, "value");
+        let texts: Vec<&RawValue> = serde_json::from_str(text).unwrap_or_default();
+        for (header, text) in headers.iter_mut().zip(texts) {
+            quote(header, text.get(), "value");
         }
     }
 }
@@ -26,26 +28,8 @@ fn quote(object: &mut Value, text: &str, name: &str) {
 
 /// Of duplicates the last one counts, as in the parsed object.
 fn member<'a>(object: &'a str, name: &str) -> Option<&'a str> {
-    let (mut tokens, mut found) = (tokens(object), None);
-    while let (Some(key), Some(value)) = (tokens.next(), tokens.next()) {
-        if serde_json::from_str::<String>(key).is_ok_and(|key| key == name) {
-            found = Some(value);
-        }
-    }
-    found
-}
-
-/// The elements of a valid array, or the alternating keys and values of a valid object.
-fn tokens(container: &str) -> impl Iterator<Item = &str> {
-    let mut rest = container;
-    std::iter::from_fn(move || {
-        let text = rest.trim_start().strip_prefix(['{', '[', ':', ','])?.trim_start();
-        let mut values = Deserializer::from_str(text).into_iter::<IgnoredAny>();
-        values.next()?.ok()?;
-        let (token, after) = text.split_at_checked(values.byte_offset())?;
-        rest = after;
-        Some(token)
-    })
+    let mut members: BTreeMap<String, &'a RawValue> = serde_json::from_str(object).ok()?;
+    members.remove(name).map(RawValue::get)
 }
 
 #[cfg(test)]
