@@ -3,11 +3,11 @@
 use crate::error::ApiError;
 use crate::options::Options;
 use crate::worker::{self, Work};
-use crate::{api, assets, guard, reply};
+use crate::{api, assets, guard};
 use axum::Router;
 use axum::extract::{ConnectInfo, Request, State};
 use axum::http::{HeaderValue, Method};
-use axum::response::Response;
+use axum::response::{IntoResponse, Response};
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::sync::{Arc, Mutex, PoisonError};
 use tokio::sync::{Semaphore, mpsc, oneshot};
@@ -62,11 +62,7 @@ async fn handle(
     let mut response = match front.respond(peer.ip().to_canonical(), request, is_api).await {
         Ok(response) => response,
         Err(error) if is_api => error.response(),
-        Err(error) => {
-            let mut response = reply::with_type("text/plain; charset=utf-8", error.message + "\n");
-            *response.status_mut() = error.status;
-            response
-        }
+        Err(error) => (error.status, error.message + "\n").into_response(),
     };
     for (name, value) in HEADERS {
         response.headers_mut().insert(name, HeaderValue::from_static(value));

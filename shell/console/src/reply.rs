@@ -2,8 +2,8 @@
 
 use crate::error::ApiError;
 use axum::body::{Body, Bytes};
-use axum::http::{HeaderValue, StatusCode, header};
-use axum::response::Response;
+use axum::http::{StatusCode, header};
+use axum::response::{IntoResponse, Response};
 use serde_json::Value;
 use std::io;
 use tokio::sync::mpsc;
@@ -19,21 +19,17 @@ pub enum Reply {
 pub type Outcome = Result<Reply, ApiError>;
 
 pub fn with_type(content_type: &'static str, body: impl Into<Body>) -> Response {
-    let mut response = Response::new(body.into());
-    response.headers_mut().insert(header::CONTENT_TYPE, HeaderValue::from_static(content_type));
-    response
+    let body: Body = body.into();
+    ([(header::CONTENT_TYPE, content_type)], body).into_response()
 }
 
 pub fn json(status: StatusCode, value: &Value) -> Response {
-    let mut response = with_type("application/json", format!("{value}\n"));
-    *response.status_mut() = status;
-    response
+    (status, with_type("application/json", format!("{value}\n"))).into_response()
 }
 
 /// Makes browsers save the response instead of displaying it.
-pub fn attachment(mut response: Response) -> Response {
-    response.headers_mut().insert(header::CONTENT_DISPOSITION, HeaderValue::from_static("attachment"));
-    response
+pub fn attachment(response: Response) -> Response {
+    ([(header::CONTENT_DISPOSITION, "attachment")], response).into_response()
 }
 
 /// The writing end of a streamed response.

@@ -38,7 +38,7 @@ pub async fn export(call: &Call) -> Outcome {
     }
     let is_decoded = converter.is_some() && call.params.choice("content", &["decoded", "stored"])? == "decoded";
     let layout = Layout { filter, is_csv, is_decoded };
-    let mut ranges = selection::ranges(call, call.params.choice("from", &["oldest", "offset", "time"])?).await?;
+    let mut ranges = selection::select(call, call.params.choice("from", &["oldest", "offset", "time"])?).await?.ranges;
     if let Some(warning) = call.report.warnings().pop() {
         return Err(ApiError::unavailable(warning));
     }

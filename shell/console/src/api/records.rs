@@ -154,7 +154,8 @@ pub async fn download(call: &Call) -> Outcome {
 async fn find(call: &Call) -> Result<(TopicPartition, ConsumedRecord), ApiError> {
     let partition = PartitionIndex(call.params.integer("partition", 0..=i32::MAX.into())?);
     let offset: i64 = call.params.integer("offset", 0..=i64::MAX - 1)?;
-    let ranges = selection::ranges(call, "offset").await?.into_iter().filter(|(_, range)| range.contains(&offset));
+    let ranges =
+        selection::select(call, "offset").await?.ranges.into_iter().filter(|(_, range)| range.contains(&offset));
     let ranges: Ranges = ranges.map(|(topic_partition, _)| (topic_partition, offset..offset + 1)).collect();
     let mut found = None;
     Reader::new(call, usize::MAX, 10)

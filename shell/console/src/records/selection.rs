@@ -18,10 +18,6 @@ pub struct Selection {
     pub postponed: Cursor,
 }
 
-pub async fn ranges(call: &Call, from: &str) -> Result<Ranges, ApiError> {
-    Ok(select(call, from).await?.ranges)
-}
-
 /// `from` is `newest` (backwards from the end), `oldest`, `offset`, `time` or `end`. A cursor replaces that start.
 pub async fn select(call: &Call, from: &str) -> Result<Selection, ApiError> {
     let params = &call.params;
