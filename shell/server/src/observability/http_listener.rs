@@ -142,23 +142,21 @@ trait Stream: AsyncRead + AsyncWrite + Unpin {}
 impl<S: AsyncRead + AsyncWrite + Unpin> Stream for S {}
 
 impl Transport {
-    /// The stream, once any TLS handshake has completed.
-    fn poll_stream(&mut self, context: &mut Context<'_>) -> Poll<io::Result<Pin<&mut dyn Stream>>> {
+    /// Polls `operation` on the stream, once any TLS handshake has completed.
+    fn poll_io<T>(
+        &mut self,
+        context: &mut Context<'_>,
+        operation: impl FnOnce(Pin<&mut dyn Stream>, &mut Context<'_>) -> Poll<io::Result<T>>,
+    ) -> Poll<io::Result<T>> {
         if let Transport::Handshaking(accept) = self {
-            // The future must not be polled again after it has completed.
             let accepted = ready!(Pin::new(&mut **accept).poll(context));
-            let (transport, failed) = match accepted {
-                Ok(stream) => (Transport::Tls(Box::new(stream)), None),
-                Err(error) => (Transport::Failed, Some(error)),
-            };
-            *self = transport;
-            if let Some(error) = failed {
-                return Poll::Ready(Err(error));
-            }
+            // The future must not be polled again after it has completed, even with an error.
+            *self = Transport::Failed;
+            *self = Transport::Tls(Box::new(accepted?));
         }
         match self {
-            Transport::Plain(stream) => Poll::Ready(Ok(Pin::new(stream))),
-            Transport::Tls(stream) => Poll::Ready(Ok(Pin::new(&mut **stream))),
+            Transport::Plain(stream) => operation(Pin::new(stream), context),
+            Transport::Tls(stream) => operation(Pin::new(&mut **stream), context),
             Transport::Handshaking(_) | Transport::Failed => Poll::Ready(Err(io::ErrorKind::NotConnected.into())),
         }
     }
@@ -166,22 +164,14 @@ impl Transport {
 
 impl AsyncRead for Bounded {
     fn poll_read(mut self: Pin<&mut Self>, context: &mut Context<'_>, into: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
-        let read = match self.stream.poll_stream(context) {
-            Poll::Ready(Ok(stream)) => stream.poll_read(context, into),
-            Poll::Ready(Err(error)) => Poll::Ready(Err(error)),
-            Poll::Pending => Poll::Pending,
-        };
+        let read = self.stream.poll_io(context, |stream, context| stream.poll_read(context, into));
         self.patience.apply(context, Direction::Read, read)
     }
 }
 
 impl AsyncWrite for Bounded {
     fn poll_write(mut self: Pin<&mut Self>, context: &mut Context<'_>, from: &[u8]) -> Poll<io::Result<usize>> {
-        let written = match self.stream.poll_stream(context) {
-            Poll::Ready(Ok(stream)) => stream.poll_write(context, from),
-            Poll::Ready(Err(error)) => Poll::Ready(Err(error)),
-            Poll::Pending => Poll::Pending,
-        };
+        let written = self.stream.poll_io(context, |stream, context| stream.poll_write(context, from));
         self.patience.apply(context, Direction::Write, written)
     }
 
@@ -190,8 +180,7 @@ impl AsyncWrite for Bounded {
         context: &mut Context<'_>,
         from: &[io::IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
-        let written = self.stream.poll_stream(context)?.map(|stream| stream.poll_write_vectored(context, from));
-        let written = if let Poll::Ready(written) = written { written } else { Poll::Pending };
+        let written = self.stream.poll_io(context, |stream, context| stream.poll_write_vectored(context, from));
         self.patience.apply(context, Direction::Write, written)
     }
 
@@ -201,10 +190,10 @@ impl AsyncWrite for Bounded {
     }
 
     fn poll_flush(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        ready!(self.stream.poll_stream(context))?.poll_flush(context)
+        self.stream.poll_io(context, |stream, context| stream.poll_flush(context))
     }
 
     fn poll_shutdown(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        ready!(self.stream.poll_stream(context))?.poll_shutdown(context)
+        self.stream.poll_io(context, |stream, context| stream.poll_shutdown(context))
     }
 }
