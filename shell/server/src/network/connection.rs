@@ -231,7 +231,7 @@ impl Connection {
 
     /// Large buffers fill faster than they can be measured, so only a limited number of connections may have one.
     fn choose_receive_buffer(&self, driver: &ShardDriver) -> Option<OwnedSemaphorePermit> {
-        let permit = driver.tuned_sockets().try_acquire_owned().ok();
+        let permit = driver.resources.tuned_sockets.clone().try_acquire_owned().ok();
         if permit.is_none() {
             // If this fails, the kernel keeps tuning it.
             let _ = rustix::net::sockopt::set_socket_recv_buffer_size(&self.stream, FIXED_RECEIVE_BYTES);

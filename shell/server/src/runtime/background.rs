@@ -109,14 +109,12 @@ impl ZooKeeperTask {
 
     /// Connects when the shard asks for a session, which it may never do.
     async fn run(mut self, shard: Mailbox, metrics: metadata_store::SharedMetrics) {
-        let connect = tokio::select! {
-            () = self.connect.notified() => true,
+        tokio::select! {
+            () = self.connect.notified() => {}
             // No request precedes the session, so the channel has closed.
-            _ = self.requests.recv() => false,
-        };
-        if connect {
-            metadata_store::run(self.to, self.requests, shard, metrics).await;
+            _ = self.requests.recv() => return,
         }
+        metadata_store::run(self.to, self.requests, shard, metrics).await;
     }
 }
 

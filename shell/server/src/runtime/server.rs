@@ -74,18 +74,7 @@ impl Server {
         extension: Option<Extension>,
         prepared: startup::Prepared,
     ) -> Result<Server, String> {
-        let startup::Prepared {
-            node,
-            listeners,
-            addresses,
-            peer,
-            data_dirs,
-            metadata_dir,
-            locks,
-            clock,
-            shards,
-            watchdog,
-        } = prepared;
+        let startup::Prepared { listeners, addresses, peer, clock, shards, .. } = prepared;
         let has_control_shard = startup::has_control_shard(&config);
         let reservation_max =
             Duration::from_millis(config.settings.get(setting!(broker::MAINTENANCE_WAIT)).unsigned_abs());
@@ -102,7 +91,7 @@ impl Server {
         let (mailboxes, mails): (Vec<_>, Vec<_>) = shards.iter().map(|_| mpsc::unbounded_channel()).unzip();
         let (zookeeper_task, mut zookeeper) = config.zookeeper.map(ZooKeeperTask::new).unzip();
         let audited = config.settings.get(setting!("vltava.audit.events")).to_vec();
-        let view = NodeView { shards: mailboxes.clone(), watchdog, audit: audit.clone(), audited };
+        let view = NodeView { shards: mailboxes.clone(), watchdog: prepared.watchdog, audit: audit.clone(), audited };
         let (tasks, spawned_tasks) = mpsc::unbounded_channel();
         let (diagnose, tickets) = mpsc::unbounded_channel();
         let data_shards = usize::from(has_control_shard)..shards.len();
@@ -126,8 +115,8 @@ impl Server {
         let mut frontend = Some(Frontend { listeners, placement, signals: config.signals });
         let (sender, events) = threads::channel();
         let background = BackgroundThread {
-            sources: http::Sources::new(node, view.clone(), resources.connections.clone()),
-            metadata_dir,
+            sources: http::Sources::new(prepared.node, view.clone(), resources.connections.clone()),
+            metadata_dir: prepared.metadata_dir,
             http,
             zookeeper_task,
             tls_listeners,
@@ -148,8 +137,8 @@ impl Server {
             spawn(name, move || thread.run())?;
         }
         Ok(Server {
-            data_dirs,
-            locks,
+            data_dirs: prepared.data_dirs,
+            locks: prepared.locks,
             addresses,
             peer,
             http: http_address,

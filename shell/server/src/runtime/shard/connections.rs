@@ -70,10 +70,6 @@ impl ShardDriver {
         self.unauthenticated_bytes_max(connection).is_none() && self.core().shard.is_from_node(connection)
     }
 
-    pub fn tuned_sockets(&self) -> Arc<tokio::sync::Semaphore> {
-        self.resources.tuned_sockets.clone()
-    }
-
     pub fn count_incomplete_request(&self, connection: ConnId, start: &[u8], new_bytes: usize) {
         self.core().shard.count_incomplete_request(connection, start, new_bytes);
     }

@@ -35,12 +35,6 @@ pub struct SharedPools {
     queues: Arc<Mutex<Queues>>,
 }
 
-impl std::fmt::Debug for SharedPools {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str("SharedPools")
-    }
-}
-
 impl SharedPools {
     pub fn new(budget: Arc<Budget>) -> SharedPools {
         SharedPools { budget, queues: Arc::default() }

@@ -71,12 +71,6 @@ pub(super) struct PendingShards {
     waking: RefCell<VecDeque<ShardId>>,
 }
 
-impl std::fmt::Debug for SharedShard {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str("SharedShard")
-    }
-}
-
 impl SharedShard {
     pub fn new(shard: Shard<LocalDisk>, borrows: bool) -> SharedShard {
         let core = Mutex::new(Core { shard, outbox: Outbox::default(), armed: None });

@@ -63,7 +63,7 @@ pub struct ZooKeeperHandle {
 }
 
 /// The process-wide resources and limits that a shard driver uses.
-#[derive(Clone, Debug)]
+#[derive(Clone)]
 pub struct Resources {
     pub clock: Clock,
     pub memory: Arc<NetworkMemory>,

@@ -3,12 +3,9 @@
 use super::ShardDriver;
 use super::pressure::RETRY;
 use broker::Input;
-use std::cell::RefMut;
 use std::future::poll_fn;
-use std::pin::Pin;
 use std::rc::Rc;
 use std::time::{Duration, Instant};
-use tokio::time::Sleep;
 
 impl ShardDriver {
     pub fn update_time(&self) {
@@ -30,11 +27,7 @@ impl ShardDriver {
 
     pub(super) async fn run_timer(self: Rc<ShardDriver>) {
         loop {
-            poll_fn(|context| {
-                let mut timer: RefMut<'_, Pin<Box<Sleep>>> = self.timer.borrow_mut();
-                timer.as_mut().poll(context)
-            })
-            .await;
+            poll_fn(|context| self.timer.borrow_mut().as_mut().poll(context)).await;
             self.on_timer();
         }
     }
@@ -54,11 +47,8 @@ impl ShardDriver {
         let retry = (!self.waiting.borrow().is_empty()).then(|| now + RETRY);
         // A borrower that sets an earlier timer must see the new time.
         let mut core = self.core();
-        let next = [self.own_wake_anew(&core), retry, self.next_measurement.get(), Some(self.next_sweep.get())]
-            .into_iter()
-            .flatten()
-            .min();
-        let next = next.unwrap_or(now + RETRY);
+        let deadlines = [self.own_wake_anew(&core), retry, self.next_measurement.get()];
+        let next = deadlines.into_iter().flatten().fold(self.next_sweep.get(), Instant::min);
         self.armed.set(next);
         core.armed = core.armed.and(Some(next));
         self.timer.borrow_mut().as_mut().reset(next.into());
