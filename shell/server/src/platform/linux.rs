@@ -73,18 +73,15 @@ fn sync_file_range(file: &File, range: &Range<u64>, flags: libc::c_uint) -> io::
 
 /// Two thirds of the dirty data at which the kernel begins to throttle this process.
 pub fn dirty_bytes_max() -> Option<u64> {
-    let read = |path: &str| std::fs::read_to_string(path).ok();
-    let field = |text: &str, name: &str| -> Option<u64> {
-        text.lines().find_map(|line| line.strip_prefix(name)?.split_whitespace().next()?.parse().ok())
+    let statistics = std::fs::read_to_string("/proc/vmstat").ok()?;
+    let field = |name: &str| -> Option<u64> {
+        statistics.lines().find_map(|line| line.strip_prefix(name)?.split_whitespace().next()?.parse().ok())
     };
-    let statistics = read("/proc/vmstat")?;
     // Throttling begins midway between the two thresholds.
-    let pages =
-        (field(&statistics, "nr_dirty_background_threshold ")? + field(&statistics, "nr_dirty_threshold ")?) / 3;
+    let pages = (field("nr_dirty_background_threshold ")? + field("nr_dirty_threshold ")?) / 3;
     // A cgroup's thresholds are proportional to its memory limit.
-    let machine = field(&read("/proc/meminfo")?, "MemTotal:")? << 10;
-    let memory = super::memory_limit()?.high;
-    Some(pages.saturating_mul(memory >> 20).checked_div(machine >> 20)? * rustix::param::page_size() as u64)
+    let super::MemoryLimit { machine, high, .. } = super::memory_limit()?;
+    Some(pages.saturating_mul(high >> 20).checked_div(machine >> 20)? * rustix::param::page_size() as u64)
 }
 
 /// Limits the bytes that the kernel accepts for a socket before it has sent them. Those in flight do not count, so this does not

@@ -76,7 +76,7 @@ fn adapt(limit: u64, bytes: u64, elapsed: Duration) -> u64 {
     u64::try_from(gradual).unwrap_or(u64::MAX).max(ADAPTIVE_BYTES_MIN)
 }
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct WriteBack {
     bytes_max: AtomicU64,
     /// The ceiling of an adaptive `bytes_max`, or 0 if that is fixed.
@@ -128,14 +128,7 @@ fn counted(range: &Range<u64>) -> u64 {
 impl WriteBack {
     /// Without a limit.
     pub fn new() -> Arc<WriteBack> {
-        Arc::new(WriteBack {
-            bytes_max: u64::MAX.into(),
-            adaptive_max: 0.into(),
-            dirty_bytes: 0.into(),
-            queue: Mutex::default(),
-            is_running: false.into(),
-            failure: OnceLock::new(),
-        })
+        Arc::new(WriteBack { bytes_max: u64::MAX.into(), ..WriteBack::default() })
     }
 
     pub fn set_limit(&self, limit: Limit) {

@@ -2,10 +2,11 @@
 //! threads.
 
 use super::{Client, Server};
+use crate::runtime::clock;
 use std::cell::RefCell;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
-use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, Instant};
 
 /// How often the files are checked for changes.
 const INTERVAL: Duration = Duration::from_secs(1);
@@ -120,22 +121,17 @@ fn reload(listeners: &[TlsListener], clients: &[Arc<Client>]) -> bool {
 
 /// A warning for each certificate of this thread's listeners that expires soon or has expired.
 pub fn expiry_warnings() -> Vec<String> {
-    let now = now_s();
+    let now = clock::wall().0 / 1000;
     certificates().iter().filter_map(|metrics| reminder(&metrics.listener, metrics.ends, now)).collect()
 }
 
 fn remind(listeners: &[TlsListener]) {
-    let now = now_s();
+    let now = clock::wall().0 / 1000;
     for TlsListener { listener, server } in listeners {
         if let Some(line) = reminder(listener, server.loaded.now().ends, now) {
             tracing::warn!("{line}");
         }
     }
-}
-
-fn now_s() -> i64 {
-    let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
-    i64::try_from(now).unwrap_or(i64::MAX)
 }
 
 /// The warning for a certificate that expires soon or has expired.

@@ -17,6 +17,7 @@ const ENCRYPTED_RECORD_BYTES: usize = RECORD_BYTES + 256;
 /// The header of a KeyUpdate message: the sender's next record uses a new key. The byte after it says whether the
 /// receiver must update its key too.
 const KEY_UPDATE: [u8; 4] = [24, 0, 0, 1];
+const NO_KEY_UPDATE: &str = "kernel TLS cannot update the traffic key, so the client must reconnect";
 
 pub struct KernelSession {
     keys: KernelConnection<ServerConnectionData>,
@@ -92,9 +93,7 @@ impl KernelSession {
                     Ok(Step::Again)
                 }
                 // Linux before 6.14 cannot change the key, so the client must reconnect, as after any lost connection.
-                Some((1, header)) if *header == KEY_UPDATE => Err(Error::General(
-                    "kernel TLS cannot update the traffic key, so the client must reconnect".to_owned(),
-                )),
+                Some((1, header)) if *header == KEY_UPDATE => Err(Error::General(NO_KEY_UPDATE.to_owned())),
                 _ => Err(Error::General("unexpected post-handshake message: only KeyUpdate is allowed".to_owned())),
             },
             _ => Err(InvalidMessage::InvalidContentType.into()),
@@ -109,9 +108,7 @@ impl KernelSession {
         // Each of two calls may have ended with a partial record.
         self.records_sent += bytes / RECORD_BYTES as u64 + 2;
         if self.records_sent > self.suite.common.confidentiality_limit {
-            return Err(Error::General(
-                "kernel TLS cannot update the traffic key, so the client must reconnect".to_owned(),
-            ));
+            return Err(Error::General(NO_KEY_UPDATE.to_owned()));
         }
         Ok(())
     }

@@ -4,11 +4,11 @@
 
 use super::ktls::{KernelKey, KernelSession, suite_of};
 use bytes::Bytes;
-use rustls::Error;
 use rustls::client::UnbufferedClientConnection;
 use rustls::pki_types::CertificateDer;
 use rustls::server::UnbufferedServerConnection;
 use rustls::unbuffered::{ConnectionState, EncodeError, EncryptError, UnbufferedStatus, WriteTraffic};
+use rustls::{CommonState, Error};
 use std::cell::RefCell;
 
 /// The size of one receive call.
@@ -88,30 +88,22 @@ impl Session {
         }
     }
 
-    pub fn is_handshaking(&self) -> bool {
+    /// `None` once the connection was handed over to the kernel.
+    fn state(&self) -> Option<&CommonState> {
         match &self.end {
-            End::Server(connection) => connection.is_handshaking(),
-            End::Client(connection) => connection.is_handshaking(),
-            End::KernelSession(_) | End::Lost => false,
+            End::Server(connection) => Some(connection),
+            End::Client(connection) => Some(connection),
+            End::KernelSession(_) | End::Lost => None,
         }
     }
 
-    fn has_output(&self) -> bool {
-        match &self.end {
-            End::Server(connection) => connection.wants_write(),
-            End::Client(connection) => connection.wants_write(),
-            End::KernelSession(_) | End::Lost => false,
-        }
+    pub fn is_handshaking(&self) -> bool {
+        self.state().is_some_and(CommonState::is_handshaking)
     }
 
     /// The peer's leaf certificate.
     pub fn peer(&self) -> Option<&CertificateDer<'static>> {
-        let chain = match &self.end {
-            End::Server(connection) => connection.peer_certificates(),
-            End::Client(connection) => connection.peer_certificates(),
-            End::KernelSession(_) | End::Lost => None,
-        };
-        chain?.first()
+        self.state()?.peer_certificates()?.first()
     }
 
     /// Whether the peer has sent `close_notify`.
@@ -251,7 +243,9 @@ impl Session {
     ) -> (usize, Result<(), Error>) {
         let (mut used, mut continues) = (0, true);
         while continues {
-            if let Some(failure) = self.failure.as_ref().filter(|_| !self.has_output()) {
+            if let Some(failure) = &self.failure
+                && !self.state().is_some_and(CommonState::wants_write)
+            {
                 return (used, Err(failure.clone()));
             }
             let left = &mut input[used..];

@@ -169,12 +169,9 @@ fn is_taken(error: Errno) -> bool {
 /// The kernel's boot id. If it is unavailable, a random one: then every start looks like one after a machine crash,
 /// which is slow but safe.
 fn boot_id() -> Uuid {
-    let reported = platform::boot_id().and_then(|text| {
-        let digits: Vec<u8> =
-            text.bytes().filter_map(|byte| char::from(byte).to_digit(16)).flat_map(u8::try_from).collect();
-        let pairs: Vec<u8> = digits.chunks_exact(2).map(|pair| pair[0] << 4 | pair[1]).collect();
-        <[u8; 16]>::try_from(pairs).ok()
-    });
+    let digits = platform::boot_id().map(|text| text.replace(|letter: char| !letter.is_ascii_hexdigit(), ""));
+    let number = digits.filter(|digits| digits.len() == 32).and_then(|digits| u128::from_str_radix(&digits, 16).ok());
+    let reported = number.map(u128::to_be_bytes);
     reported.map_or_else(|| Uuid::random(&mut Rng::new(RandomState::new().hash_one(std::process::id()))), Uuid)
 }
 
