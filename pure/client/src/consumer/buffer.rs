@@ -235,7 +235,9 @@ impl Buffer {
             None => return Ok(Step::End),
             // A response may end with a partial batch, which the next fetch returns in full.
             Some(Err(error)) if is_truncated(&error) => return Ok(Step::End),
-            Some(Err(Invalid::BadMagic { magic: 0 | 1 })) => return Err(ErrorCode::UNSUPPORTED_FOR_MESSAGE_FORMAT),
+            Some(Err(Invalid::BadMagic { magic: 0 | 1 })) if !has_batch_checksum(&self.rest) => {
+                return Err(ErrorCode::UNSUPPORTED_FOR_MESSAGE_FORMAT);
+            }
             Some(Err(_)) => return Err(ErrorCode::CORRUPT_MESSAGE),
             Some(Ok((header, batch))) => (header, batch.len()),
         };
@@ -279,6 +281,13 @@ enum Step {
     On,
     Full,
     End,
+}
+
+/// Whether `bytes` begin with a batch of the current format, whatever its magic says: the checksum does not cover that.
+fn has_batch_checksum(bytes: &[u8]) -> bool {
+    const LENGTH_END: usize = 12;
+    let length = bytes[..LENGTH_END].last_chunk().map_or(0, |length| u32::from_be_bytes(*length));
+    bytes.get(..LENGTH_END.saturating_add(length as usize)).is_some_and(record::crc_matches)
 }
 
 fn is_truncated(error: &Invalid) -> bool {

@@ -88,6 +88,13 @@ fn records_before_a_corrupt_batch_are_returned() {
 }
 
 #[test]
+fn a_batch_with_a_damaged_magic_is_corrupt() {
+    let mut bytes = batch(at(0), &["a"]).to_vec();
+    bytes[16] = 0;
+    assert_eq!(read(Bytes::from(bytes), None, 0, 100), "CORRUPT_MESSAGE at 0");
+}
+
+#[test]
 fn old_message_formats_are_not_called_corrupt() {
     // A message may be shorter or longer than a batch's header.
     for (magic, length) in [(0, 14), (0, 200), (1, 22), (1, 200)] {
