@@ -74,6 +74,11 @@ impl<'a, D: Disk> Loader<'a, D> {
                 true => self.load_suspect(&mut current, epochs)?,
                 false => self.load(&mut current)?,
             };
+            if !complete {
+                // The next segment is gone, and no longer confirms where this one ends.
+                types::mark!("log-ends-behind-a-gap", self.behind_gap.is_some() && !current.later.is_empty());
+                self.check_last_base_offset(*base, None, None)?;
+            }
             let Current { mut segment, indexes, later, .. } = current;
             if complete && !later.is_empty() {
                 segment.note_time();
@@ -120,6 +125,7 @@ impl<'a, D: Disk> Loader<'a, D> {
     /// As `load`.
     fn load_suspect(&mut self, current: &mut Current<'_, D::File>, epochs: &Epochs) -> Result<bool, Error> {
         let (base, length, next) = (current.segment.base, current.length, current.later.first().copied());
+        self.behind_gap = None;
         current.segment = self.inspect(base, Some((&current.file, length)), next, epochs)?;
         self.report.scanned_bytes += u64::from(length);
         match next.is_none() && current.segment.bytes < length {
