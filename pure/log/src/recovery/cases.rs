@@ -8,9 +8,11 @@
 pub(crate) enum Certainty {
     /// The log was closed cleanly, and nothing has followed.
     Exact,
-    /// As `Exact`, for a log that opens with its damage. It may have done so before, and appended until a crash.
+    /// The list is from a clean shutdown, as for `Exact`, but the log has no other copy and opens despite its damage
+    /// (`run_despite_damage`). An earlier run may have opened it that way too, and appended until a crash.
     Closed,
-    /// As `Closed`, with the list from the moment at which the damage was found.
+    /// The log opens despite its damage, as for `Closed`, but the list is from the moment at which the running log
+    /// failed, perhaps halfway through an operation (`Summary::interrupted`).
     Failed,
     /// Appends, truncation, retention and compaction may have followed.
     Outdated,

@@ -369,7 +369,8 @@ impl<'a, D: Disk> Loader<'a, D> {
         Ok(false)
     }
 
-    /// Passes the removal of what follows `position` in the segment at `base` through the gate.
+    /// Gets the permit to remove what follows `position` in the segment at `base`. A refusal by `Log::authorize` is
+    /// reported as a loss of records.
     fn authorize(&mut self, base: Offset, position: u32) -> Result<Permit, Error> {
         let end = self.log.end;
         self.log.authorize(self.recovery.now, Span::From(end), self.audit.reason()).map_err(|error| match error {
@@ -386,7 +387,8 @@ impl<'a, D: Disk> Loader<'a, D> {
         let (position, length) = (segment.bytes, *length);
         let (path, end, synced) = (log_path(self.dir, segment.base), self.log.end, self.recovery.recovery_point);
         self.refuse_legacy_messages(file, segment.base, position)?;
-        let promised = self.recovery.trust != Trust::PowerLost || end < synced;
+        // A power loss cannot explain the flaw: there was none, or this offset had been synced.
+        let is_durable = self.recovery.trust != Trust::PowerLost || end < synced;
         let has_batches = tail::batch_follows(file, position + 1, length, end)?;
         if self.audit.certainty == Certainty::Exact {
             let what = format!("{why}, although the node stopped cleanly");
@@ -397,14 +399,14 @@ impl<'a, D: Disk> Loader<'a, D> {
         // Without its marker, a transaction would share the outcome of its producer's next one.
         let is_marker =
             matches!(Scan::new(file, position, length).next(), Ok(Some(it)) if it.header.attributes.is_control());
-        let loses_marker = promised
+        let loses_marker = is_durable
             && self.audit.summary().is_some()
             && !self.audit.accepts_loss()
             && (is_marker || txn_index::end_of_aborts(self.dir, segment.base, end)? > end);
         if (self.audit.is_repairable() && !is_torn || loses_marker) && !has_batches && later.is_empty() {
             return Err(audit::loss(self.dir, segment.base, position, &format!("{why}, which a crash cannot explain")));
         }
-        if promised && (has_batches || !later.is_empty()) && !self.audit.accepts_loss() {
+        if is_durable && (has_batches || !later.is_empty()) && !self.audit.accepts_loss() {
             let why = format!("{why}; more batches follow, so this is not an incomplete write");
             return Err(match self.audit.summary() {
                 Some(_) => audit::loss(self.dir, segment.base, position, &why),
@@ -422,7 +424,7 @@ impl<'a, D: Disk> Loader<'a, D> {
         if has_batches {
             notes.extend(self.log.quarantine_tail(file, position..length, end, &permit)?);
         }
-        let keeps_later = promised && !later.is_empty();
+        let keeps_later = is_durable && !later.is_empty();
         if !keeps_later {
             // The later segments go first: after a crash in between, the truncated segment could pass for a compacted one.
             self.log.remove_unloaded(later, &permit, notes)?;

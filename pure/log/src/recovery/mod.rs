@@ -79,11 +79,12 @@ use types::{LeaderEpoch, Now, Offset};
 /// How the previous run ended, which determines how much data recovery can trust.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Trust {
-    /// A clean shutdown.
+    /// A clean shutdown without a reboot since, or one by Kafka, which also syncs its indexes.
     Stopped,
     /// The process crashed but the page cache survived. Only the last write may be incomplete.
     Killed,
-    /// The machine went down, so only flushed data is certain to exist.
+    /// The page cache may be gone, so only flushed data is certain to exist. This includes a reboot after a clean
+    /// shutdown, which syncs the records but not the indexes.
     PowerLost,
 }
 

@@ -1,5 +1,5 @@
-//! Only replicas that serve their intact records, while their damaged offsets are unreadable. That ends when retention or
-//! DeleteRecords passes those offsets, the files are restored, or the operator gives them up.
+//! Lets a replica without another copy serve its intact records while its damaged offsets are unreadable. That ends when
+//! retention or DeleteRecords passes those offsets, the files are restored, or the operator gives them up.
 //!
 //! Meanwhile the files stay as they are. A read or a search by timestamp that could reach the damage gets
 //! `CORRUPT_MESSAGE`. In a compacted topic, the damage clears only when its whole segment is deleted. Kafka would take
