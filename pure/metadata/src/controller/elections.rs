@@ -94,7 +94,7 @@ fn give_up_damage(
     let plan = reports.plan_for_leader(rules, TopicPartition { topic: topic.id, partition: index }, partition)?;
     let topic_rules = rules.topic(topic);
     let mut change = Change::new(rules, &topic_rules, partition);
-    change.election = Election::Winner { node: plan.leader, recovers: true };
+    change.election = Election::Winner { node: plan.leader, is_unclean: true };
     change.new_epoch = true;
     change.give_up_damage(plan.leader);
     change.record(index.0)
@@ -131,7 +131,7 @@ fn elect_one(
     let of = TopicPartition { topic: topic.id, partition: index };
     if election == Election::Unclean && reports.decide_on(rules, of, partition) {
         let (ElectionPlan { leader, .. }, gives_up) = reports.plan(rules, of, partition)?;
-        change.election = Election::Winner { node: leader, recovers: true };
+        change.election = Election::Winner { node: leader, is_unclean: true };
         if gives_up {
             change.give_up_damage(leader);
         }

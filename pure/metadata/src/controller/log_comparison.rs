@@ -11,7 +11,7 @@
 //! | 1 | | No log is intact | Wait |
 //! | 2 | | A damaged log is ahead of the best one; see `is_ahead` | Wait |
 //! | 3 | | A damaged log continues a best one that has restarted, and was first reported within 30 s | Delay |
-//! | 4 | At most one | The same after 30 s. Two that lack those records would show that they were not committed | Wait |
+//! | 4 | At most one | As row 3, but after those 30 s | Wait |
 //! | 5 | Yes | All logs are known, or it has run all along, or it has waited for the others | Elect |
 //! | 6 | Yes | Otherwise | Delay |
 //! | 7 | No | All replicas are empty, or unfinished copies of a reassignment | Delay |
@@ -20,10 +20,14 @@
 //! | 10 | No | A replica had committed records beyond the best log | Wait |
 //! | 11 | No | Otherwise | Elect |
 //!
-//! On *Wait*, the partition stays leaderless until a report changes or an unclean election is allowed. *Delay* also
-//! holds back the automatic unclean election. A partition without a leader takes no appends, so the reports stay true
-//! while the controller collects them. Unless the election is unclean, the winner has every record that an intact
-//! replica reports as committed.
+//! In rows 3 and 4, the damaged log's additional records may be committed. Row 4 does not apply with two complete
+//! replicas: if both lack those records, they were not committed.
+//!
+//! *Wait* and *Delay* both leave the partition leaderless. They differ in what overrides them: an operator's unclean
+//! election overrides both, and `unclean.leader.election.enable` only *Wait*.
+//!
+//! A partition without a leader takes no appends, so the reports stay true while the controller collects them. Unless
+//! the election is unclean, the winner has every record that an intact replica reports as committed.
 //!
 //! # Example
 //!
@@ -70,9 +74,10 @@ pub(super) struct Comparison<'a> {
 pub(super) enum Verdict {
     /// It has every committed record that any replica holds. `was_complete` if the ISR or ELR vouches for that.
     Elect { node: NodeId, was_complete: bool },
-    /// As `Wait`, even with `unclean.leader.election.enable`: a complete replica leads soon, or its disk may only be unmounted.
+    /// No leader, even with `unclean.leader.election.enable`: a better log may be available soon, or only empty and
+    /// partial copies are left.
     Delay(String),
-    /// An election could lose records.
+    /// No leader, because an election could lose records. `unclean.leader.election.enable` overrides it.
     Wait(String),
 }
 
@@ -100,7 +105,7 @@ impl<'a> Comparison<'a> {
         let longer = self.damaged(|it| it.log.continues_restarted(best.log));
         let repairing = self.damaged(|it| longer.contains(&it.node) && it.waited_ms < LOADING_WAIT_MS);
         let complete_count = self.reported.iter().filter(|it| self.is_complete(it)).count();
-        let quarantining = self.reported.iter().find(|it| self.claim(it) > Some(best.log.end_offset));
+        let quarantining = self.reported.iter().find(|it| self.known_committed_offset(it) > Some(best.log.end_offset));
         match complete {
             _ if !ahead.is_empty() => Wait(waits_for_repair(&ahead)),
             _ if !repairing.is_empty() => Delay(waits_for(&repairing)),
@@ -124,7 +129,8 @@ impl<'a> Comparison<'a> {
     /// | None | Also a longer log, and another history that is newer or was complete: the best log may be a deposed leader's |
     fn is_ahead(&self, damaged: &Candidate, best: &LogReport, complete: Option<Candidate>) -> bool {
         let log = damaged.log;
-        let has_committed = self.claim(damaged).is_some_and(|end| end > best.end_offset || best.contradicts(log, end));
+        let has_committed =
+            self.known_committed_offset(damaged).is_some_and(|end| end > best.end_offset || best.contradicts(log, end));
         let is_longer = log.last_epoch() >= best.last_epoch() && log.reach() > best.end_offset;
         let prevails = log.last_epoch() > best.last_epoch() || self.partition.last_known_elr.contains(&damaged.node);
         match complete {
@@ -147,9 +153,10 @@ impl<'a> Comparison<'a> {
     pub fn plan(&self, may_be_damaged: bool) -> Option<ElectionPlan> {
         let best = self.best(|it| it.is_intact() || may_be_damaged && it.log.is_known()).0?;
         let end_offset = best.log.end_offset;
-        let claimed = self.reported.iter().filter_map(|it| self.claim(it)).fold(best.log.reach(), Offset::max);
+        let known_end =
+            self.reported.iter().filter_map(|it| self.known_committed_offset(it)).fold(best.log.reach(), Offset::max);
         let holes = best.log.damage.iter().filter(|hole| hole.start < end_offset && !best.is_intact()).cloned();
-        let lost = holes.chain(Some(end_offset..claimed).filter(|tail| !tail.is_empty())).collect();
+        let lost = holes.chain(Some(end_offset..known_end).filter(|tail| !tail.is_empty())).collect();
         let unmounted = self.reported.iter().filter(|it| it.log.condition == LogCondition::Missing).map(|it| it.node);
         let not_compared = self.unknown().into_iter().chain(unmounted).collect();
         Some(ElectionPlan { leader: best.node, end_offset, lost, not_compared })
@@ -161,7 +168,7 @@ impl<'a> Comparison<'a> {
         let (partition, log) = (self.partition, self.reported.iter().find(|it| it.node == winner)?.log);
         let is_reliable = |it: &&Candidate| {
             let is_checkpointed = it.log.condition == LogCondition::Damaged && it.log.last_epoch().is_some();
-            self.claim(it).is_some()
+            self.known_committed_offset(it).is_some()
                 && (is_checkpointed || partition.counts_on(it.node) || partition.last_known_elr.contains(&it.node))
         };
         let starts = self.reported.iter().filter(is_reliable).map(|it| it.log.start_offset);
@@ -178,12 +185,12 @@ impl<'a> Comparison<'a> {
     /// A replica whose disk may return with the best log. Only a single broker that is entirely empty passes for a replacement:
     /// several are more likely to share a wrong mount.
     fn unmounted(&self) -> Option<NodeId> {
-        let new = || self.reported.iter().filter(|it| it.log.is_new());
+        let replaced = || self.reported.iter().filter(|it| it.log.started_empty());
         // After a restore, all are empty.
-        let is_restored = self.partition.recovering && new().all(|it| it.log.is_uploaded);
-        let are_several = new().count() > 1 && !is_restored;
+        let is_restored = self.partition.recovering && replaced().all(|it| it.log.is_uploaded);
+        let are_several = replaced().count() > 1 && !is_restored;
         // One with records has them from a leader that succeeded its old disk.
-        let mut empty = new().filter(|it| it.log.end_offset == Offset::ZERO);
+        let mut empty = replaced().filter(|it| it.log.end_offset == Offset::ZERO);
         let is_missing = |it: &Candidate| {
             it.log.condition == LogCondition::Missing
                 && (!is_restored || self.partition.last_known_elr.contains(&it.node))
@@ -196,9 +203,9 @@ impl<'a> Comparison<'a> {
         let partition = self.partition;
         let is_partial =
             |node: NodeId| partition.adding_replicas.contains(&node) && !partition.last_known_elr.contains(&node);
-        let is_new = |node: NodeId| self.reported.iter().any(|it| it.node == node && it.log.is_new());
+        let started_empty = |node: NodeId| self.reported.iter().any(|it| it.node == node && it.log.started_empty());
         let mut replicas = partition.replicas.iter().copied();
-        replicas.clone().any(is_partial) && replicas.all(|node| is_partial(node) || is_new(node))
+        replicas.clone().any(is_partial) && replicas.all(|node| is_partial(node) || started_empty(node))
     }
 
     fn unknown(&self) -> Vec<NodeId> {
@@ -213,7 +220,7 @@ impl<'a> Comparison<'a> {
     }
 
     /// The offset below which a replica knows its records to be committed, unless an unclean election has given them up.
-    fn claim(&self, candidate: &Candidate) -> Option<Offset> {
+    fn known_committed_offset(&self, candidate: &Candidate) -> Option<Offset> {
         let log = candidate.log;
         let is_current = log.last_epoch().is_none_or(|epoch| epoch >= self.partition.unclean_epoch);
         (log.is_known() && is_current).then_some(log.committed_offset)
@@ -225,7 +232,8 @@ impl<'a> Comparison<'a> {
     /// is no divergence if the candidate has committed records beyond it.
     fn covers(&self, candidate: &Candidate, other: &LogReport, end: Offset) -> bool {
         let log = candidate.log;
-        let is_committed = self.claim(candidate).is_some_and(|committed| committed.min(log.end_offset) > end);
+        let is_committed =
+            self.known_committed_offset(candidate).is_some_and(|committed| committed.min(log.end_offset) > end);
         log.contains(other, end) || is_committed && log.epoch_below(end) > other.epoch_below(end)
     }
 
@@ -234,9 +242,13 @@ impl<'a> Comparison<'a> {
     /// The highest epoch does not decide alone: a leader can commit the records of an earlier epoch without writing any.
     fn best(&self, admits: impl Fn(&Candidate<'a>) -> bool) -> (Option<Candidate<'a>>, Option<Candidate<'a>>) {
         let mut left: Vec<Candidate> = self.reported.iter().copied().filter(admits).collect();
-        let claims =
-            || self.reported.iter().filter(|it| it.is_intact()).filter_map(|it| Some((it.log, self.claim(it)?)));
-        narrow(&mut left, |it| claims().all(|(other, committed)| self.covers(it, other, committed)));
+        let committed_offsets = || {
+            self.reported
+                .iter()
+                .filter(|it| it.is_intact())
+                .filter_map(|it| Some((it.log, self.known_committed_offset(it)?)))
+        };
+        narrow(&mut left, |it| committed_offsets().all(|(other, committed)| self.covers(it, other, committed)));
         let partition = self.partition;
         let complete = self.longest(left.iter().filter(|it| self.is_complete(it)));
         let former =
@@ -262,7 +274,7 @@ impl<'a> Comparison<'a> {
 
 impl Candidate<'_> {
     fn is_intact(&self) -> bool {
-        self.log.is_trusted() || self.log.is_new()
+        self.log.is_trusted() || self.log.started_empty()
     }
 }
 
@@ -275,7 +287,8 @@ impl LogReport {
         matches!(self.condition, LogCondition::Verified | LogCondition::Unverified)
     }
 
-    fn is_new(&self) -> bool {
+    /// Whether it started empty, without its old disk. It may have copied records since.
+    fn started_empty(&self) -> bool {
         matches!(self.condition, LogCondition::Replaced | LogCondition::Missing)
     }
 

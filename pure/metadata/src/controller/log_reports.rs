@@ -24,9 +24,10 @@ const LEADER_REPORT_MS: u64 = 5_000;
 pub enum LogCondition {
     /// It is offline for another reason than damage, so nothing is known about it.
     Offline,
-    /// It has been in sync since its broker started.
+    /// It has led, or caught up with a leader, at some time since its broker opened it, so the last restart has left
+    /// no unnoticed loss. This says nothing about its checksums.
     Verified,
-    /// It was loaded without a finding.
+    /// It was loaded without a finding, but has neither led nor caught up with a leader since.
     Unverified,
     /// It started empty on another disk.
     Replaced,
@@ -260,7 +261,7 @@ impl LogReports {
             let command = format!("vltava cluster elect-leaders {}:{} --unclean", topic.name, of.partition);
             format!("{reason}. If that lasts, `{command}` elects the best available log; `--dry-run` shows the loss")
         };
-        let (node, recovers) = match comparison.verdict() {
+        let (node, is_unclean) = match comparison.verdict() {
             Verdict::Elect { node, .. } if let Some(start) = comparison.missed_start(node) => {
                 let reason = format!("it waits for broker {node} to delete the records below offset {start}");
                 return Err(ElectionWait {
@@ -268,7 +269,7 @@ impl LogReports {
                     start: (node == reporter).then_some((partition.leader_epoch, start)),
                 });
             }
-            // A leader that recovers first takes what only the bucket has.
+            // After an unclean election, the leader first takes what only the bucket has.
             Verdict::Elect { node, was_complete } => {
                 (node, !was_complete && comparison.reported.iter().any(|it| it.log.is_uploaded))
             }
@@ -287,7 +288,7 @@ impl LogReports {
             return Err(format!("it waits for broker {node} to report the log directory of its replica").into());
         }
         let mut change = Change::new(rules, &topic_rules, partition);
-        change.election = Election::Winner { node, recovers };
+        change.election = Election::Winner { node, is_unclean };
         Ok(change.record(of.partition.0))
     }
 

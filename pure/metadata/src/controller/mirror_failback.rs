@@ -27,7 +27,7 @@ pub(super) fn rewind(
                 );
             };
             let mut change = Change::new(&rules, &topic_rules, state);
-            (change.election, change.new_epoch) = (Election::Winner { node, recovers: true }, true);
+            (change.election, change.new_epoch) = (Election::Winner { node, is_unclean: true }, true);
             records.push(cut_record(partition, Some((LeaderEpoch(state.leader_epoch.0.saturating_add(1)), *cut))));
             records.extend(change.record(index.0));
         }

@@ -132,15 +132,18 @@ impl<'a> Rules<'a> {
 /// The election strategy.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Election {
-    /// Keeps the current leader if possible, or else elects the first replica that has all committed records. Among
-    /// in-sync replicas, those in the topic's leader rack come first.
+    /// The default. Elects the fittest in-sync replica: among equals the current leader, then one in the topic's leader
+    /// rack. Without one, it falls back to the ELR and the last known leader. Where logs are compared, it has no such
+    /// fallback, and only `Winner` gives a leaderless partition a leader.
     Online,
     /// Elects [`Image::preferred_leader`] if it is in sync.
     Preferred,
-    /// Elects any live replica if none has all committed records.
+    /// As `Online`, with any live replica as the last fallback. Where logs are compared, it equals `Online`, and an
+    /// unclean election is a `Winner`.
     Unclean,
-    /// Elects the winner of a comparison. With `recovers`, it may lack committed records.
-    Winner { node: NodeId, recovers: bool },
+    /// Elects a replica that the caller has chosen, usually by comparing logs. With `is_unclean`, it may lack committed
+    /// records, so the ELR is cleared and the partition becomes `recovering`.
+    Winner { node: NodeId, is_unclean: bool },
 }
 
 /// Builds a partition change: set the target state in `after`, then call `record`.
@@ -360,8 +363,8 @@ impl<'a> Change<'a> {
         let in_sync = in_sync.chain(self.after.replicas.iter().copied()).filter(|node| wins(node, isr));
         let in_sync = in_sync.min_by_key(|node| image.fitness(&self.after, *node));
         let in_sync = in_sync.or_else(|| self.shutting_down_leader());
-        if let Election::Winner { node, recovers } = self.election {
-            self.lead_alone(node, recovers);
+        if let Election::Winner { node, is_unclean } = self.election {
+            self.lead_alone(node, is_unclean);
         } else if compares {
             self.after.leader = in_sync.filter(|_| self.before.leader.is_some());
         } else if in_sync.is_some() {
@@ -375,10 +378,10 @@ impl<'a> Change<'a> {
         }
     }
 
-    fn lead_alone(&mut self, leader: NodeId, recovers: bool) {
+    fn lead_alone(&mut self, leader: NodeId, is_unclean: bool) {
         (self.after.leader, self.after.isr) = (Some(leader), vec![leader]);
         self.compute_elr();
-        if recovers {
+        if is_unclean {
             self.after.eligible_leader_replicas.clear();
             self.after.recovering = true;
         }

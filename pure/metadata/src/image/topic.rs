@@ -50,6 +50,8 @@ pub struct Partition {
     pub adding_replicas: Vec<NodeId>,
     /// Replicas outside the ISR that have all committed records (KIP-966).
     pub eligible_leader_replicas: Vec<NodeId>,
+    /// While the partition is leaderless: its last leader and, where logs are compared, the replicas that left the ISR or
+    /// the ELR because they may have lost records. Despite Kafka's name, it is not an earlier value of the ELR.
     pub last_known_elr: Vec<NodeId>,
     pub leader: Option<NodeId>,
     /// The leader was elected uncleanly and has not recovered yet.
@@ -84,7 +86,8 @@ impl Partition {
             && awaited.all(|node| self.isr.contains(&node))
     }
 
-    /// Whether the replica counts as having all committed records: it is in the ISR, or an eligible leader replica.
+    /// Whether `node` is in the ISR or the ELR, so that elections rely on it to have all committed records. Its broker
+    /// may be down.
     #[must_use]
     pub fn counts_on(&self, node: NodeId) -> bool {
         self.isr.contains(&node) || self.eligible_leader_replicas.contains(&node)
