@@ -1,5 +1,5 @@
-//! Logs health issues, once when each begins and once when it ends, and hosts the checks that observe clients. Other
-//! checks live with the state that they inspect.
+//! Logs the start and end of each health issue whose code has `logs_recovery` in `metadata::health`. Also hosts the
+//! checks that no other module has the state for, such as those of clients and of the configuration.
 
 mod advertised_address_check;
 mod configuration;

@@ -220,22 +220,24 @@ pub struct ClusterMetrics {
     pub metadata_log: MetadataLogMetrics,
 }
 
-/// A failed health check.
+/// What a health check has found: a failure or a warning.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct HealthIssue {
     /// A stable, machine-readable identifier, which `metadata::health` defines.
     pub kind: &'static str,
     pub text: String,
-    /// True if the broker is not ready; false for a warning.
+    /// True for a failure, which makes the node not ready; false for a warning.
     pub hinders: bool,
 }
 
 impl HealthIssue {
+    /// A failure: `/health` returns 503.
     #[must_use]
     pub fn hinders(kind: &'static str, text: impl Into<String>) -> HealthIssue {
         HealthIssue { kind, text: one_line(text.into()), hinders: true }
     }
 
+    /// A warning: `/health` lists it, and its status stays 200.
     #[must_use]
     pub fn note(kind: &'static str, text: impl Into<String>) -> HealthIssue {
         HealthIssue { kind, text: one_line(text.into()), hinders: false }
@@ -358,7 +360,7 @@ pub struct MetricsSnapshot {
     pub cluster: ClusterMetrics,
     /// On shard 0, for metrics that visit every partition, which would delay the controller.
     pub image: Option<Arc<Image>>,
-    /// This shard's health issues.
+    /// This shard's health issues, both failures and warnings. For `Input::CheckStop`, the reasons not to stop.
     pub ailments: Vec<HealthIssue>,
     /// On shard 0.
     pub directories: Vec<DirectoryMetrics>,

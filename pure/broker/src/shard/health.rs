@@ -71,7 +71,7 @@ impl Shard {
         let image = self.context.image.clone();
         // Drop the metrics of deleted topics.
         self.context.metrics.traffic.retain(|topic, _| image.topic(*topic).is_some());
-        let ailments = self.health_issues();
+        let health_issues = self.health_issues();
         let metrics = &self.context.metrics;
         let named = |(topic, traffic)| Some((image.topic(topic)?.name.clone(), traffic));
         let is_first = self.context.me == ShardId(0);
@@ -93,7 +93,7 @@ impl Shard {
             busy_us: 0,
             image: is_first.then(|| image.clone()),
             cluster: if is_first { self.membership.cluster_metrics(&self.context) } else { ClusterMetrics::default() },
-            ailments,
+            ailments: health_issues,
             directories: if reads_disks { self.replicas.directories.metrics() } else { Vec::new() },
             traffic: metrics.traffic.iter().map(|(topic, traffic)| (*topic, traffic.0)).filter_map(named).collect(),
             isr_shrinks: metrics.isr_shrinks,

@@ -24,7 +24,7 @@ What each `kind` in [`/health`](monitoring.md#health-checks), in the alerts and 
 
 - A *failure* makes `/health` return 503, and sets `vltava_health_check_failed`.
 - A *warning* leaves the status at 200, and sets `vltava_health_check_warning`.
-- The broker logs the start of each condition, and the end of most.
+- The broker logs the start and end of many conditions, but not of all, so monitor `/health` or the metrics.
 - `vltava doctor` gets most codes over the Kafka protocol. It says so if it cannot reach the HTTP port, which it needs for these:
   {http_only}.
 - A node [may not stop](restarts.md#check-whether-a-node-may-stop) while that would harm a partition or the quorum, while another node is in maintenance, or while it reports one of these:
