@@ -99,13 +99,14 @@ pub(super) const NULL: &str = "null";
 pub struct Definition {
     pub name: &'static str,
     pub kind: Kind,
-    /// Kafka's default; `NULL` where it has none.
+    /// The default in the table: Kafka's, or Vltava's for a setting that Kafka lacks; `NULL` for none. `OUR_DEFAULTS`
+    /// may override it, so `default()` has the one that applies.
     pub(super) kafka_default: &'static str,
     pub valid: Valid,
     pub mode: UpdateMode,
     pub status: Status,
     pub doc: &'static str,
-    /// Omitted from DescribeConfigs, as in Kafka.
+    /// DescribeConfigs returns it only if it is requested by name, or set on the described topic.
     pub internal: bool,
     /// The `vltava.version` level from which it may be set dynamically. An older controller rejects every change to a
     /// resource that has a config which it does not know, and an older leader would not obey it.

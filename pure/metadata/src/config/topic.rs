@@ -60,8 +60,8 @@ pub(super) fn of_broker_setting(name: &str) -> Option<&'static str> {
 
 /// `name`, followed by the broker settings that it falls back to, in order of precedence.
 pub(super) fn broker_synonyms(name: &'static str) -> Vec<&'static str> {
-    let families = SYNONYMS.iter().map(|(_, beside)| *beside).filter(|beside| beside.len() > 1);
-    let family = families.into_iter().find(|beside| beside.iter().any(|member| member.name == name));
+    let families = SYNONYMS.iter().map(|(_, family)| *family).filter(|family| family.len() > 1);
+    let family = families.into_iter().find(|family| family.iter().any(|member| member.name == name));
     let names = family.unwrap_or_default().iter().map(|member| member.name).skip_while(|member| *member != name);
     std::iter::once(name).chain(names.skip(1)).collect()
 }
@@ -72,18 +72,18 @@ pub(super) fn effective_text(settings: &Settings, set: &Overrides, definition: &
 }
 
 fn default_text(settings: &Settings, definition: &Definition) -> Option<Text> {
-    let beside = synonyms(definition.name);
-    if beside.is_empty() {
+    let synonyms = synonyms(definition.name);
+    if synonyms.is_empty() {
         return definition.default().map(Text::from_static);
     }
-    beside.iter().find_map(|beside| {
-        let broker = find(ResourceKind::Broker, beside.name).expect("every synonym is a broker configuration");
+    synonyms.iter().find_map(|synonym| {
+        let broker = find(ResourceKind::Broker, synonym.name).expect("every synonym is a broker configuration");
         let text = settings.effective_text(broker)?;
-        if beside.unit_ms.is_none() {
+        if synonym.unit_ms.is_none() {
             return Some(text);
         }
-        let value = Option::<i64>::read(settings.effective[beside.index].as_ref())?;
-        Some(Text::from(beside.convert(value).to_string()))
+        let value = Option::<i64>::read(settings.effective[synonym.index].as_ref())?;
+        Some(Text::from(synonym.convert(value).to_string()))
     })
 }
 
@@ -237,8 +237,8 @@ impl Settings {
         }
         match synonyms(name) {
             [] => definition().parse(definition().default()?).ok(),
-            beside => beside.iter().find_map(|beside| match self.effective[beside.index].clone()? {
-                Value::Integer(value) => Some(Value::Integer(beside.convert(value))),
+            synonyms => synonyms.iter().find_map(|synonym| match self.effective[synonym.index].clone()? {
+                Value::Integer(value) => Some(Value::Integer(synonym.convert(value))),
                 value => Some(value),
             }),
         }
