@@ -70,13 +70,15 @@ impl Supervisor {
         let finishing = |it: &Supervisor| it.topics(|phase| phase == Phase::Finishing);
         let (topics, snapshot, statuses) = self.quiet_snapshot(&finishing, deadline, self.link.spec.quiet_ms).await?;
         self.delete_offsets(&snapshot).await?;
-        object([self.copy_groups(&snapshot, &statuses, Mode::All).await?, self.orphans(&snapshot).await?].concat())?;
+        refuse_if_any(
+            [self.copy_groups(&snapshot, &statuses, Mode::All).await?, self.orphans(&snapshot).await?].concat(),
+        )?;
         self.copy_acls().await?;
         self.store_progress(&statuses, Some(&snapshot)).await?;
         self.raise_starts(&statuses, &snapshot.partitions.iter().map(|(name, it)| (name.clone(), it.start)).collect())
             .await?;
         let ends = self.source_offsets(&routes(&snapshot), LATEST, false).await?;
-        object(
+        refuse_if_any(
             snapshot
                 .partitions
                 .iter()
@@ -101,11 +103,11 @@ impl Supervisor {
         let whole = Rc::new(self.snapshot(Some(&select(self))).await?);
         let quiet_until = self.host.now().at.plus_ms(quiet_ms);
         let first = restrict(&whole, &select(self));
-        object(self.activity(&first).await?)?;
+        refuse_if_any(self.activity(&first).await?)?;
         // Also the other topics, which may have the output of these.
         let (mut statuses, delay) = self.await_copy(&mut Candidate::new(whole, Default::default()), deadline).await;
         match delay {
-            Some(Delay::Waiting(why)) => object(vec![format!("the mirror has not caught up with {why}")])?,
+            Some(Delay::Waiting(why)) => refuse_if_any(vec![format!("the mirror has not caught up with {why}")])?,
             Some(Delay::Overtaken(why)) => return Err(Error::from(why).into()),
             None => {}
         }
@@ -122,7 +124,7 @@ impl Supervisor {
             let advice = "because of the link's start time or retention: let it read them, or exclude it";
             objections.extend(unread.iter().map(|it| format!("{it}, {advice}")));
         }
-        object(objections)?;
+        refuse_if_any(objections)?;
         self.findings.borrow_mut().unread = (!unread.is_empty()).then(|| summary(&unread));
         self.copy_schemas().await?;
         Ok((topics, second, statuses))
@@ -153,7 +155,7 @@ impl Supervisor {
         let (differences, check) = samples::check(&self.host, &self.link, &logs.collect()).await?;
         self.findings.borrow_mut().sample_check = Some(check);
         let advice = "run `vltava mirror verify`, and delete the topic here to copy it again";
-        object(differences.into_iter().map(|difference| format!("{difference}: {advice}")).collect())
+        refuse_if_any(differences.into_iter().map(|difference| format!("{difference}: {advice}")).collect())
     }
 
     /// Only the start offsets of share groups can be read from the source, but their lag tells how many later records are finished.
@@ -219,7 +221,7 @@ impl Supervisor {
     }
 }
 
-fn object(objections: Vec<String>) -> Outcome<()> {
+fn refuse_if_any(objections: Vec<String>) -> Outcome<()> {
     if objections.is_empty() { Ok(()) } else { Err(Obstacle::Objections(objections)) }
 }
 

@@ -1,4 +1,5 @@
-//! Safe points: snapshots of the source's group offsets that are committed here once the copy has all that they imply.
+//! Safe points: snapshots of the source's group offsets that are committed in the destination once the copy has all
+//! that they imply. The destination is the cluster that runs the link, which comments and messages call *here*.
 //!
 //! A committed offset says that a group has processed its input up to there, and has written the resulting output. But
 //! partitions are copied independently of each other. If an offset arrived here before that output and the source were
@@ -62,11 +63,12 @@ pub(super) struct Candidate {
     starts: BTreeMap<Name, Offset>,
 }
 
-/// Why a candidate is no safe point.
+/// Why a candidate is not a safe point, with the message for the link's status.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Delay {
+    /// It may still become one.
     Waiting(String),
-    /// It never will be one.
+    /// It never will be one, and is dropped: the copy has skipped records that the source deleted after the snapshot.
     Overtaken(String),
 }
 
