@@ -6,19 +6,9 @@ use std::hint::black_box;
 use types::{Rng, Timestamp};
 
 const NOW: Timestamp = Timestamp(1_700_000_000_000);
-const RULES: Rules = Rules {
-    client: true,
-    max_message_bytes: 2 << 20,
-    max_decompressed_bytes: None,
-    timestamp_type: record::TimestampType::CreateTime,
-    before_max_ms: i64::MAX,
-    after_max_ms: 3_600_000,
-    compacted: false,
-    target_codec: None,
-    now: NOW,
-};
 
 fn main() {
+    let rules = client_rules();
     println!("CPU seconds for each GB of payload, in records of 1 KiB:");
     println!("{:>8} {:>8} {:>7}   {:>8} {:>8}", "batch", "codec", "ratio", "checksum", "validate");
     for batch_bytes in [64 << 10, 1 << 20] {
@@ -34,13 +24,13 @@ fn main() {
         for codec in Codec::ALL {
             let batch = batch(batch_bytes, value_bytes, codec);
             let title = format!("{batch_bytes} bytes in records of {value_bytes}, {codec}");
-            let (all, read) = (time(&batch, || accept(&batch, &RULES)), time(&batch, || read_all(&batch)));
+            let (all, read) = (time(&batch, || accept(&batch, &rules)), time(&batch, || read_all(&batch)));
             println!("{title:>45}: validate {all:.0}, read {read:.0}");
         }
     }
     let plain = batch(64 << 10, 1024, Codec::None);
     for codec in [Codec::Gzip, Codec::Snappy, Codec::Lz4, Codec::Zstd] {
-        let rules = Rules { target_codec: Some((codec, codec.default_level())), ..RULES };
+        let rules = Rules { target_codec: Some((codec, codec.default_level())), ..rules };
         println!(
             "{:>45}: {:.0}",
             format!("64 KiB made {codec} for the topic"),
@@ -49,10 +39,15 @@ fn main() {
     }
 }
 
+fn client_rules() -> Rules {
+    Rules { client: true, max_message_bytes: 2 << 20, after_max_ms: 3_600_000, now: NOW, ..Rules::default() }
+}
+
 fn report(batch_bytes: usize, codec: &str, batch: &Bytes) {
+    let rules = client_rules();
     let payload = batch_bytes / 1044 * 1024;
     let crc = time(batch, || u64::from(crc32c(&batch[21..])));
-    let all = time(batch, || accept(batch, &RULES));
+    let all = time(batch, || accept(batch, &rules));
     let ratio = batch.len() as f64 / batch_bytes as f64;
     let [crc, all] = [crc, all].map(|ns| ns / payload as f64);
     println!("{:>5}KiB {codec:>8} {ratio:>7.2}   {crc:>8.3} {all:>8.3}", batch_bytes >> 10);
