@@ -42,7 +42,7 @@ pub use record::{Codec, TimestampType};
 pub use sasl::{Credentials, SaslMechanism, gssapi};
 pub use stats::BrokerStats;
 #[doc(hidden)]
-pub use types::{ProducerEpoch, ProducerId, Sequence, is_loopback};
+pub use types::{ProducerEpoch, ProducerId, Sequence, host_and_port, is_loopback, is_wildcard};
 
 pub use types::{ErrorCode, Instant, LeaderEpoch, NodeId, Now, Offset, PartitionIndex, Text, Timestamp, TopicId, Uuid};
 

@@ -19,7 +19,7 @@ mod time;
 
 pub use error::ErrorCode;
 pub use hashers::{FixedHasher, LookupHasher};
-pub use host::is_loopback;
+pub use host::{host_and_port, is_loopback, is_wildcard};
 pub use ids::{
     BrokerEpoch, LeaderEpoch, NodeId, Offset, PartitionEpoch, PartitionIndex, ProducerEpoch, ProducerId, Sequence,
     ShardId, TopicId, TopicPartition, Uuid,

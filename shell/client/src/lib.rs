@@ -90,7 +90,7 @@ pub use client::{
     TopicPartition, TransactionError, Uuid, partition_of_key,
 };
 #[doc(hidden)]
-pub use client::{Discovery, Target, is_loopback};
+pub use client::{Discovery, Target, host_and_port, is_loopback, is_wildcard};
 #[doc(hidden)]
 pub use connection::Cause;
 pub use consumer::{Consumer, ConsumerRecords, PartitionStream, RebalanceFuture, RebalanceListener, RecordStream};

@@ -10,7 +10,7 @@ use base64ct::{Base64, Encoding};
 use clap::Args;
 use server::config::{Address, Config, Options, http_password};
 use std::io;
-use std::net::{IpAddr, TcpStream};
+use std::net::TcpStream;
 use std::path::PathBuf;
 use std::time::Duration;
 use terminal::error::CliError;
@@ -102,6 +102,5 @@ fn not_ready(cause: impl std::fmt::Display) -> CliError {
 }
 
 fn local(address: &Address) -> String {
-    let is_wildcard = address.host.is_empty() || address.host.parse().is_ok_and(|ip: IpAddr| ip.is_unspecified());
-    if is_wildcard { format!("localhost:{}", address.port) } else { address.to_string() }
+    if types::is_wildcard(&address.host) { format!("localhost:{}", address.port) } else { address.to_string() }
 }

@@ -72,7 +72,7 @@ fn controller(config: &Properties) -> Result<(NodeId, Uuid, Vec<VoterListener>),
 }
 
 fn endpoint(VoterListener { name, host, port }: &VoterListener) -> String {
-    if host.contains(':') { format!("{name}://[{host}]:{port}") } else { format!("{name}://{host}:{port}") }
+    format!("{name}://{}", types::host_and_port(host, *port))
 }
 
 async fn remove(given: &Arguments, session: &Session) -> Result<(), CliError> {

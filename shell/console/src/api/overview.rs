@@ -138,7 +138,7 @@ fn broker(id: NodeId, node: &Node<'_>, dirs: Option<&Vec<LogDir>>, conditions: &
     json!({
         "id": id.0, "state": state, "software": node.software,
         "condition": conditions.name(id, node.is_fenced), "condition_detail": conditions.get(id).map(|it| &it.detail),
-        "address": broker.map(|broker| if broker.host.contains(':') { format!("[{}]:{}", broker.host, broker.port) } else { format!("{}:{}", broker.host, broker.port) }),
+        "address": broker.map(|broker| vltava_client::host_and_port(&broker.host, broker.port)),
         "rack": broker.and_then(|broker| broker.rack.as_deref()),
         "replicas": node.replicas, "leaders": node.leaders, "out_of_sync": node.out_of_sync,
         "disks": dirs.into_iter().flatten().map(disk).collect::<Value>(),

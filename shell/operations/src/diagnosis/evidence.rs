@@ -57,8 +57,7 @@ pub enum Fault {
 
 impl Probe {
     pub fn address(&self) -> String {
-        let Probe { host, port, .. } = self;
-        if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") }
+        vltava_client::host_and_port(&self.host, self.port)
     }
 
     pub fn fault(&self) -> Option<Fault> {

@@ -6,9 +6,8 @@ use super::error::Error;
 use super::http::HttpTransport;
 use super::settings::{Properties, Settings, Url, parse_url};
 use crate::error::OperationError;
-use std::net::IpAddr;
 use std::time::Duration;
-use vltava_client::{Client, ClusterDescription, Resource, is_loopback};
+use vltava_client::{Client, ClusterDescription, Resource, host_and_port, is_loopback, is_wildcard};
 
 /// The distance from a broker's client port to that of its registry.
 pub const PORT_OFFSET: u16 = 8989;
@@ -66,8 +65,7 @@ pub async fn configured_addresses(
             continue;
         };
         // The broker's loopback address is not this machine's, where another server could ask for the credentials.
-        let is_wildcard = host.is_empty() || host.parse().is_ok_and(|address: IpAddr| address.is_unspecified());
-        let own = (!is_wildcard && (!is_loopback(host) || is_loopback(&broker.host))).then_some(host);
+        let own = (!is_wildcard(host) && (!is_loopback(host) || is_loopback(&broker.host))).then_some(host);
         let hosts = own.into_iter().chain([&*broker.host]).chain(bootstrap.first().map(|(host, _)| &**host));
         addresses.extend(hosts.map(|host| (host.to_owned(), port)));
     }
@@ -135,8 +133,7 @@ impl Search<'_> {
 
 fn url(host: &str, port: u16, is_tls: bool) -> Option<Url> {
     let scheme = if is_tls { "https" } else { "http" };
-    let host = if host.contains(':') { format!("[{host}]") } else { host.to_owned() };
-    parse_url(&format!("{scheme}://{host}:{port}")).ok().map(|(url, _)| url)
+    parse_url(&format!("{scheme}://{}", host_and_port(host, port))).ok().map(|(url, _)| url)
 }
 
 /// Also returns whether the cluster's password is withheld: unlike SCRAM, HTTP would show it to the network.

@@ -1,6 +1,6 @@
 //! Parses the addresses in settings: `host:port`, `[v6]:port`, `NAME://host:port` and `id@host:port`.
 
-use std::net::IpAddr;
+use broker::types::host_and_port;
 
 /// A host, possibly empty, and a port.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -21,11 +21,6 @@ impl Address {
         Ok(Address { host: bare.unwrap_or(host).to_owned(), port })
     }
 
-    /// Whether it stands for all interfaces.
-    pub(super) fn is_wildcard(&self) -> bool {
-        self.host.is_empty() || self.host.parse().is_ok_and(|ip: IpAddr| ip.is_unspecified())
-    }
-
     /// The default port of a service beside this listener. If the kernel chooses the listener's port, it chooses both.
     pub(super) fn port_plus(&self, step: u16) -> Option<u16> {
         if self.port == 0 { Some(0) } else { self.port.checked_add(step) }
@@ -34,10 +29,7 @@ impl Address {
 
 impl std::fmt::Display for Address {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        match self.host.as_str() {
-            host if host.contains(':') => write!(f, "[{host}]:{}", self.port),
-            host => write!(f, "{host}:{}", self.port),
-        }
+        f.write_str(&host_and_port(&self.host, self.port))
     }
 }
 

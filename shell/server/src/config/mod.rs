@@ -42,6 +42,7 @@ use crate::observability::logging::Format;
 use crate::security::tls;
 use broker::config::Settings;
 use broker::types::SecurityProtocol;
+use broker::types::is_wildcard;
 use broker::{HealthIssue, PeerListener, Security};
 use directories::data_dirs;
 use security::OutboundSecurity;
@@ -140,7 +141,8 @@ impl Listener {
     }
 
     pub fn bound(&self, address: SocketAddr) -> broker::Listener {
-        let host = if self.address.is_wildcard() { primary_address().to_string() } else { self.address.host.clone() };
+        let host =
+            if is_wildcard(&self.address.host) { primary_address().to_string() } else { self.address.host.clone() };
         let (name, port) = (self.name.as_str().into(), address.port());
         broker::Listener { name, host: host.into(), port, socket: Some(address), protocol: self.protocol }
     }

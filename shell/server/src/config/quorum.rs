@@ -3,6 +3,7 @@
 use super::address::{self, Address};
 use super::{Listener, ListenerAccess, Options};
 use broker::config::Settings;
+use broker::types::is_wildcard;
 use broker::types::{NodeId, SecurityProtocol};
 
 const VOTERS: &str = "--voters (controller.quorum.voters)";
@@ -104,7 +105,7 @@ fn reachable(address: &Address, entry: &str) -> Result<(), String> {
     if address.port == 0 {
         return Err(format!("`{entry}` has port 0; use the port that the node listens on"));
     }
-    if address.is_wildcard() {
+    if is_wildcard(&address.host) {
         return Err(format!("`{entry}` has no routable host; use one that other nodes can reach"));
     }
     Ok(())

@@ -5,7 +5,7 @@ use operations::diagnosis::{Issue, Node};
 use std::time::Duration;
 use terminal::session::Session;
 use vltava_client::http::Get;
-use vltava_client::{Broker, Config, Resource};
+use vltava_client::{Broker, Config, Resource, host_and_port, is_wildcard};
 
 const SETTING: &str = "vltava.http.listen";
 /// The default HTTP port is the first listener's port plus this.
@@ -46,7 +46,7 @@ async fn read_page(
     }
     let (host, port) = health_address(&broker.host, first_port, setting)
         .ok_or_else(|| format!("{SETTING} names no port for /health"))?;
-    let url = format!("http://{}:{port}/health", if host.contains(':') { format!("[{host}]") } else { host });
+    let url = format!("http://{}/health", host_and_port(&host, port));
     let get = Get { url: &url, tls: None, authorization: None, bytes_max: RESPONSE_BYTES_MAX, timeout: time_limit };
     let response = get.send().await.map_err(|error| format!("cannot reach {url} ({error})"))?;
     let responder = response.headers().get(server::NODE_ID_HEADER).and_then(|id| id.to_str().ok());
@@ -78,10 +78,9 @@ fn health_address(host: &str, port: u16, setting: Option<&str>) -> Option<(Strin
         Some(set) => {
             let (at, port) = set.rsplit_once(':')?;
             let at = at.trim_matches(['[', ']']);
-            let is_wildcard = at.is_empty() || at.parse().is_ok_and(|ip: std::net::IpAddr| ip.is_unspecified());
             // With port 0, the actual port is unknown.
             let port = port.parse().ok().filter(|port| *port != 0)?;
-            Some((if is_wildcard { host } else { at }.to_owned(), port))
+            Some((if is_wildcard(at) { host } else { at }.to_owned(), port))
         }
         None => Some((host.to_owned(), port.checked_add(PORT_STEP)?)),
     }

@@ -6,6 +6,7 @@ use server::setting;
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 use terminal::error::CliError;
+use types::is_wildcard;
 
 const REGISTRY_LISTENER: &str = "vltava.schema.registry.listener.name";
 
@@ -109,8 +110,4 @@ fn is_for_clients(config: &Config, name: &str) -> bool {
 fn inter_broker(config: &Config) -> Option<&Listener> {
     let names: Vec<_> = config.listeners.iter().map(|listener| listener.name.as_str().into()).collect();
     config.listeners.get(server::between_brokers(&config.settings, &names)?).filter(|_| !config.is_controller_alone)
-}
-
-fn is_wildcard(host: &str) -> bool {
-    host.is_empty() || host.parse().is_ok_and(|ip: IpAddr| ip.is_unspecified())
 }
