@@ -4,7 +4,7 @@ use crate::error::OperationError;
 use crate::session::AdminSession;
 use crate::text::some;
 use metadata::acl::{self, AccessRequest, AclIndex, Authorizer, Verdict};
-pub use metadata::acl::{CLUSTER, Cidr};
+pub use metadata::acl::{CLUSTER, Cidr, host_of};
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 use vltava_client::{
@@ -141,9 +141,8 @@ fn known(number: u128, rule: &Rule) -> acl::Acl {
 
 /// Normalizes an address to Java's format, because Kafka's brokers compare ACL hosts as text.
 pub fn host(text: &str) -> Result<Text, String> {
-    match text.parse::<IpAddr>().map(|ip| ip.to_canonical()) {
-        Ok(IpAddr::V4(ip)) => Ok(Text::from(ip.to_string())),
-        Ok(IpAddr::V6(ip)) => Ok(Text::from(ip.segments().map(|segment| format!("{segment:x}")).join(":"))),
+    match text.parse::<IpAddr>() {
+        Ok(address) => Ok(Text::from(host_of(address))),
         Err(_) if text == acl::ANY => Ok(Text::from(text)),
         Err(_) => Err("expected one IP address, such as 10.0.0.7, or `*`".to_owned()),
     }

@@ -173,7 +173,7 @@ impl LocalAcls for Node {
 
 /// Whether something is denied only to some addresses including this one, or allowed only to others.
 fn restrict(acls: &[&Acl], address: IpAddr) -> bool {
-    let host = operations::acl::host(&address.to_string()).expect("it is an address");
+    let host = vltava_client::Text::from(operations::acl::host_of(address));
     let is_here = |acl: &Acl| {
         acl.host.as_str() == ANY || acl.host == host || Cidr::parse(&acl.host).is_some_and(|it| it.contains(address))
     };

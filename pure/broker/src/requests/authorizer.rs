@@ -7,7 +7,7 @@ use crate::interface::{Level, LogFields, Output};
 use crate::requests::cache::Cache;
 use bytes::Bytes;
 use metadata::Image;
-use metadata::acl::{AccessRequest, Authorizer, Operation, ResourceType};
+use metadata::acl::{AccessRequest, Authorizer, Operation, ResourceType, host_of};
 use std::cell::RefCell;
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -30,11 +30,7 @@ pub struct Requester {
 
 impl Requester {
     pub fn new(principal: Text, ip: IpAddr) -> Requester {
-        let host = match ip.to_canonical() {
-            IpAddr::V4(ip) => ip.to_string(),
-            IpAddr::V6(ip) => ip.segments().map(|segment| format!("{segment:x}")).join(":"),
-        };
-        Requester { principal, host: Text::from(host), by_token: false }
+        Requester { principal, host: Text::from(host_of(ip)), by_token: false }
     }
 
     /// Serializes the principal as Kafka does for an Envelope: the format version, then its type and name.

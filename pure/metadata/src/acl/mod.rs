@@ -14,6 +14,7 @@ pub use filter::Filter;
 pub use index::AclIndex;
 
 use crate::generated::AccessControlEntryRecord;
+use std::net::IpAddr;
 
 /// An ACL as stored in the metadata log. A new one has no id yet.
 pub type Acl = AccessControlEntryRecord;
@@ -26,6 +27,15 @@ pub const ANY: &str = "*";
 pub const WILDCARD_PRINCIPAL: &str = "User:*";
 /// The principal of an unauthenticated client.
 pub const ANONYMOUS: &str = "User:ANONYMOUS";
+
+/// An address as the host of an ACL. Kafka compares hosts as text, in Java's format, which does not shorten IPv6.
+#[must_use]
+pub fn host_of(address: IpAddr) -> String {
+    match address.to_canonical() {
+        IpAddr::V4(address) => address.to_string(),
+        IpAddr::V6(address) => address.segments().map(|segment| format!("{segment:x}")).join(":"),
+    }
+}
 
 #[deprecated(note = "renamed to `WILDCARD_PRINCIPAL`")]
 pub const EVERYBODY: &str = WILDCARD_PRINCIPAL;

@@ -6,6 +6,7 @@
 use super::Host;
 use super::authorization::operation;
 use crate::{Action, AuditEvent, Resource};
+use metadata::acl::host_of;
 use serde_json::json;
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -30,7 +31,7 @@ impl Audit {
         }
         let event = json!({
             "event": "login", "principal": user.map(|user| format!("User:{user}")).unwrap_or_default(),
-            "host": self.acl_host(), "client": CLIENT, "mechanism": mechanism, "allowed": refused.is_none(), "reason": refused,
+            "host": host_of(self.address), "client": CLIENT, "mechanism": mechanism, "allowed": refused.is_none(), "reason": refused,
         });
         self.host.audit(&["logins"], event);
     }
@@ -43,20 +44,12 @@ impl Audit {
             Resource::Subject(name) => ("SUBJECT", Some(shorten(name))),
         };
         let event = json!({
-            "event": "schema-registry", "principal": principal, "host": self.acl_host(), "client": CLIENT,
+            "event": "schema-registry", "principal": principal, "host": host_of(self.address), "client": CLIENT,
             "request": format!("{} {}", shorten(event.method), shorten(event.path)),
             "operation": operation(event.action).name(), "resource": resource, "name": name,
             "allowed": !is_denied, "status": event.status,
         });
         self.host.audit(&Vec::from_iter(categories.into_iter().flatten()), event);
-    }
-
-    /// The address in Java's format, as ACLs and the broker's own events have it.
-    pub fn acl_host(&self) -> String {
-        match self.address {
-            IpAddr::V4(address) => address.to_string(),
-            IpAddr::V6(address) => address.segments().map(|segment| format!("{segment:x}")).join(":"),
-        }
     }
 }
 

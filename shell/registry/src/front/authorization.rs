@@ -21,7 +21,7 @@
 
 use super::audit::Audit;
 use crate::{Action, AuditEvent, Caller, Resource};
-use metadata::acl::{AccessRequest, AclIndex, Authorizer, CLUSTER, Operation, ResourceType, Verdict};
+use metadata::acl::{AccessRequest, AclIndex, Authorizer, CLUSTER, Operation, ResourceType, Verdict, host_of};
 use vltava_client::Text;
 
 /// Precedes a subject in the name of a TOPIC ACL.
@@ -35,7 +35,7 @@ pub struct User {
 impl User {
     pub fn new(principal: &str, authorizer: Option<Authorizer>, acls: AclIndex, audit: Audit) -> User {
         User {
-            permissions: Permissions { principal: principal.into(), host: audit.acl_host(), authorizer, acls },
+            permissions: Permissions { principal: principal.into(), host: host_of(audit.address), authorizer, acls },
             audit,
         }
     }
