@@ -1,7 +1,8 @@
-//! Formats names, counts and sizes for messages.
+//! Formats names, counts and sizes for messages and JSON.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;
-use vltava_client::TopicPartition;
+use vltava_client::{NodeId, PartitionIndex, TopicPartition};
 
 /// A value that another client chose, such as a group id, on one line and without control characters.
 pub fn printable(text: &str) -> String {
@@ -62,6 +63,15 @@ pub fn seconds(ms: Option<u64>) -> String {
 /// As `topic-3`.
 pub fn name(partition: &TopicPartition) -> String {
     format!("{}-{}", partition.0, partition.1)
+}
+
+pub fn ids(nodes: &[NodeId]) -> Vec<i32> {
+    nodes.iter().map(|node| node.0).collect()
+}
+
+/// Task ids as Kafka Streams logs them: `SUBTOPOLOGY_PARTITION`.
+pub fn task_ids(tasks: &BTreeMap<String, BTreeSet<PartitionIndex>>) -> Vec<String> {
+    tasks.iter().flat_map(|(id, partitions)| partitions.iter().map(move |index| format!("{id}_{index}"))).collect()
 }
 
 pub fn joined<T: Display>(items: impl IntoIterator<Item = T>, separator: &str) -> String {

@@ -53,6 +53,12 @@ impl ListedGroup {
     pub fn group_type(&self) -> Option<GroupType> {
         if self.kind.is_empty() { Some(GroupType::Classic) } else { GroupType::parse(&self.kind) }
     }
+
+    /// Returns the name of the group's type, which for an unknown type is the broker's.
+    #[must_use]
+    pub fn type_name(&self) -> &str {
+        self.group_type().map_or(&self.kind, |group_type| group_type.name())
+    }
 }
 
 /// The description of a group of any type.

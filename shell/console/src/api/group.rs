@@ -10,6 +10,7 @@ use crate::sessions::Denial;
 use axum::http::StatusCode;
 use operations::group_offsets::GroupOffsets;
 use operations::session::SHORT_TIMEOUT;
+use operations::text::task_ids;
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 use vltava_client::{ErrorCode, GroupDescription, GroupType, MemberDescription, OffsetAt, Tasks, TopicPartition};
@@ -133,10 +134,6 @@ fn member(member: &MemberDescription, group_type: GroupType) -> Value {
     })
 }
 
-/// Task ids as Kafka Streams logs them: `SUBTOPOLOGY_PARTITION`.
 fn tasks(tasks: &Tasks) -> Value {
-    let [active, standby] = [&tasks.active, &tasks.standby].map(|role| {
-        Vec::from_iter(role.iter().flat_map(|(id, indexes)| indexes.iter().map(move |index| format!("{id}_{index}"))))
-    });
-    json!({ "active": active, "standby": standby })
+    json!({ "active": task_ids(&tasks.active), "standby": task_ids(&tasks.standby) })
 }

@@ -18,7 +18,7 @@ pub async fn list(call: &Call) -> Outcome {
     let (is_wanted, wanted_type) =
         (call.params.search()?, call.params.choice("type", &["all", "classic", "consumer", "share", "streams"])?);
     let mut groups = listed(call).await?;
-    groups.retain(|(_, group)| is_wanted(&group.id) && (wanted_type == "all" || wanted_type == type_name(group)));
+    groups.retain(|(_, group)| is_wanted(&group.id) && (wanted_type == "all" || wanted_type == group.type_name()));
     sort(&mut groups);
     let page = call.params.page(&groups)?;
     let listed = Vec::from_iter(page.iter().map(|(_, group)| group));
@@ -67,10 +67,6 @@ async fn consumed_topics(call: &Call, positions: &BTreeMap<Text, Positions>) -> 
     let names: BTreeSet<&Text> = positions.values().flatten().map(|((topic, _), _)| topic).collect();
     let metadata = call.client().overview_of(names.into_iter().cloned().collect()).await.doing("describing topics")?;
     Ok(metadata.topics.into_iter().filter(|topic| !topic.partitions.is_empty()).collect())
-}
-
-fn type_name(group: &ListedGroup) -> &str {
-    group.group_type().map_or(&group.kind, |group_type| group_type.name())
 }
 
 /// In one topic, or in all.
@@ -128,7 +124,7 @@ async fn summaries(call: &Call, topics: &[Topic], rows: &[(&ListedGroup, Option<
             && topics.iter().flat_map(of_topic).all(|(partition, end)| *end == 0 || has_position(partition));
         json!({
             "lag_complete": is_complete,
-            "group": group.id, "type": type_name(group), "state": group.state,
+            "group": group.id, "type": group.type_name(), "state": group.state,
             "lag": lags.filter(|lags| !lags.is_empty()).map(|lags| lags.into_iter().fold(0, i64::saturating_add)),
             "topic_count": topics.len(), "topics": topics.into_iter().take(3).collect::<Value>(),
         })

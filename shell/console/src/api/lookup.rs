@@ -152,7 +152,3 @@ pub async fn from_each<T, F: Future<Output = Result<Vec<T>, Error>>>(
     operations::coordinators::gap(call, topic).await?.inspect(|gap| call.warn(gap));
     Ok(items)
 }
-
-pub fn ids(nodes: &[NodeId]) -> Vec<i32> {
-    nodes.iter().map(|node| node.0).collect()
-}

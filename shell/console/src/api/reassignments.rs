@@ -1,13 +1,12 @@
 //! Plans and runs a drain or a balance, and lists and cancels reassignments.
 
-use super::lookup::ids;
 use crate::call::Call;
 use crate::error::{ApiError, Doing};
 use crate::reply::{Outcome, Reply};
 use operations::cluster_snapshot::ClusterSnapshot;
 use operations::reassignment_plan::{Plan, begin_drain, cancel_moves, check_drained};
 use operations::session::Frontend;
-use operations::text::count;
+use operations::text::{count, ids};
 use operations::throttle::{self, Rate};
 use serde_json::{Value, json};
 use std::time::Duration;

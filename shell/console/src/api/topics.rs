@@ -6,6 +6,7 @@ use crate::call::Call;
 use crate::error::Doing;
 use crate::reply::{Outcome, Reply};
 use operations::health::{Moves, replication_factor};
+use operations::text::ids;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use vltava_client::{Broker, ConfigSource, OffsetAt, Partition, Resource, Topic, TopicPartition};
@@ -101,7 +102,7 @@ pub async fn configs(call: &Call) -> Outcome {
 pub fn partition(partition: &Partition) -> Value {
     json!({
         "partition": partition.index.0, "leader": partition.leader.map(|node| node.0),
-        "replicas": lookup::ids(&partition.replicas), "isr": lookup::ids(&partition.isr),
+        "replicas": ids(&partition.replicas), "isr": ids(&partition.isr),
     })
 }
 

@@ -14,12 +14,13 @@ use super::reassignment::{self, ReassignOptions};
 use crate::cluster_snapshot::ClusterSnapshot;
 use clap::Args;
 use operations::reassignment_plan::{Plan, cancel_moves};
+use operations::text::ids;
 use serde_json::json;
 use std::collections::BTreeMap;
 use terminal::error::CliError;
 use terminal::session::Session;
 use terminal::table::{Table, count};
-use vltava_client::{NodeId, Reassignment, TopicPartition};
+use vltava_client::{Reassignment, TopicPartition};
 
 actions! {
     /// Describe, balance and upgrade the cluster, and manage its quorum.
@@ -83,7 +84,6 @@ impl Moves {
         if self.cancel {
             return self.cancel(session, &moving).await;
         }
-        let ids = |nodes: &[NodeId]| nodes.iter().map(|node| node.0).collect::<Vec<_>>();
         let mut table =
             Table::new("topic, >partition, replicas, adding, removing, #bytes_left=LEFT, -seconds_left, +time_left");
         let remaining = operations::move_progress::measure(session, &Vec::from_iter(&moving)).await;

@@ -1,13 +1,13 @@
 //! `vltava cluster plan`: what the controller moves by itself, or advises to move.
 
 use clap::Args;
-use operations::text::duration;
+use operations::text::{duration, ids};
 use serde_json::json;
 use terminal::error::CliError;
 use terminal::output::name;
 use terminal::session::Session;
 use terminal::table::{Table, count, size};
-use vltava_client::{ClusterPlan, Error, NodeId};
+use vltava_client::{ClusterPlan, Error};
 
 /// Show the moves of healing, balancing and decommissioning.
 ///
@@ -47,7 +47,6 @@ impl ShowPlan {
                 time
             ]));
         }
-        let ids = |nodes: &[NodeId]| nodes.iter().map(|node| node.0).collect::<Vec<_>>();
         let json = || {
             json!({ "healing": plan.healing_mode, "balancing": plan.balancing_mode, "decommissioned": ids(&plan.decommissioned),
                 "drained": ids(&plan.drained),

@@ -123,13 +123,9 @@ pub async fn groups(session: &Session, states: &[String], kinds: &[String]) -> R
     let is_among =
         |given: &[String], is: &str| given.is_empty() || given.iter().any(|one| one.eq_ignore_ascii_case(is));
     let mut groups = session.request("listing groups", session.client.groups()).await?;
-    groups.retain(|group| is_among(states, &group.state) && is_among(kinds, type_name(group)));
+    groups.retain(|group| is_among(states, &group.state) && is_among(kinds, group.type_name()));
     operations::coordinators::check(session, operations::names::CONSUMER_OFFSETS, &groups).await?;
     Ok(groups)
-}
-
-fn type_name(group: &ListedGroup) -> &str {
-    group.group_type().map_or(&group.kind, |group_type| group_type.name())
 }
 
 impl List {
@@ -138,7 +134,7 @@ impl List {
         let lags = lags(session, &groups).await?;
         let mut table = Table::new("group, state, protocol, >lag, -type, -group_type");
         for (group, lag) in groups.iter().zip(lags) {
-            table.row(json!([group.id, group.state, group.kind, lag, group.protocol_type, type_name(group)]));
+            table.row(json!([group.id, group.state, group.kind, lag, group.protocol_type, group.type_name()]));
         }
         session.show(&table, "no groups found")
     }
@@ -336,7 +332,7 @@ fn wrong_type(group: &str, group_type: &str) -> CliError {
 async fn missing(session: &Session, group: &str) -> Result<CliError, CliError> {
     let groups = session.request("listing groups", session.client.groups()).await?;
     if let Some(other) = groups.iter().find(|other| other.id == group) {
-        return Ok(wrong_type(group, type_name(other)));
+        return Ok(wrong_type(group, other.type_name()));
     }
     let hint = suggestion(group, groups.iter().map(|known| known.id.as_str()), "see `vltava group list`");
     Ok(CliError::missing(format!("group `{group}` does not exist: {hint}")))

@@ -3,6 +3,7 @@
 use super::lag_age::{self, Ages};
 use super::offsets::{GroupOffsets, Positions};
 use crate::commands::transaction::format_duration;
+use operations::text::task_ids;
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 use terminal::error::CliError;
@@ -206,12 +207,7 @@ fn partitions_json(partitions: &[TopicPartition]) -> Value {
     partitions.iter().map(|(topic, partition)| json!({ "topic": topic.as_str(), "partition": partition.0 })).collect()
 }
 
-/// Task ids as Kafka Streams logs them: `SUBTOPOLOGY_PARTITION`.
 fn tasks_json(tasks: &Tasks) -> Value {
-    let [active, standby, warmup] = [&tasks.active, &tasks.standby, &tasks.warmup].map(|role| {
-        Vec::from_iter(
-            role.iter().flat_map(|(id, partitions)| partitions.iter().map(move |index| format!("{id}_{index}"))),
-        )
-    });
+    let [active, standby, warmup] = [&tasks.active, &tasks.standby, &tasks.warmup].map(task_ids);
     json!({ "active": active, "standby": standby, "warmup": warmup })
 }

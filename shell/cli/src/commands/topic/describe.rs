@@ -4,6 +4,7 @@ use super::{known_offsets, topic_partition};
 use crate::commands::config::{shown, source};
 use clap::Args;
 use operations::health::{Moves, may_be_moving, moves, replication_factor};
+use operations::text::ids;
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write;
@@ -160,8 +161,4 @@ impl Detail<'_> {
         }
         format!("{text}\n{}", self.partitions())
     }
-}
-
-fn ids(nodes: &[NodeId]) -> Vec<i32> {
-    nodes.iter().map(|node| node.0).collect()
 }
