@@ -1,6 +1,7 @@
 //! Sends requests to a registry over HTTP or HTTPS, and fails over between its URLs. Redirects are not followed.
 
 use super::authorization::{self, Authorization, Grant};
+use super::error::Error;
 use super::settings::{Settings, Url};
 use super::tls::Tls;
 use super::transport::{LocalFuture, Request, Response, Transport};
@@ -17,6 +18,7 @@ use vltava_client::http::Connection;
 
 /// Enough for the names of several hundred thousand subjects.
 const RESPONSE_BYTES_MAX: usize = 32 << 20;
+const TOO_LARGE: &str = "the response is larger than";
 /// The waits before the rounds of a read, while a registry is overloaded or starting.
 const BACKOFFS: [Duration; 3] = [Duration::from_millis(100), Duration::from_millis(400), Duration::from_millis(1000)];
 /// An older connection may have been dropped silently, by a firewall.
@@ -134,7 +136,7 @@ impl HttpTransport {
         let response = timeout(limit, connection.send(request, RESPONSE_BYTES_MAX)).await;
         let response = response.map_err(|_| format!("no response within {} ms", limit.as_millis()))?;
         response.map_err(|error| match error.kind() {
-            ErrorKind::FileTooLarge => format!("the response is larger than {}", size(RESPONSE_BYTES_MAX as u64)),
+            ErrorKind::FileTooLarge => format!("{TOO_LARGE} {}", size(RESPONSE_BYTES_MAX as u64)),
             ErrorKind::InvalidData if !url.is_tls => {
                 format!("{error}: check the port, and use https:// if the registry uses TLS")
             }
@@ -171,6 +173,15 @@ impl HttpTransport {
         // As in Kafka, a token is renewed after 80% of its lifetime.
         let lifetime = Duration::from_secs(body["expires_in"].as_u64().unwrap_or(0).min(86_400));
         Ok((authorization::header("Bearer", token)?, requested_at + lifetime * 4 / 5))
+    }
+}
+
+/// Whether the registry or this transport refused a response for its size, so that a smaller page may succeed.
+pub fn is_too_large(error: &Error) -> bool {
+    match error {
+        Error::Refused { status, .. } => [413, 422].contains(status),
+        Error::Unreachable(why) => why.contains(TOO_LARGE),
+        Error::Invalid(_) => false,
     }
 }
 

@@ -21,7 +21,7 @@ pub use client::RegistryClient;
 pub use codec::{Codec, Decoded, Encoder, Part, SchemaChoice};
 pub use discovery::{PORT_OFFSET, configured_addresses, discover, discover_or};
 pub use error::Error;
-pub use http::HttpTransport;
+pub use http::{HttpTransport, is_too_large};
 pub use model::{
     COMPATIBILITY_LEVELS, Definition, Found, MODES, Reference, Setting, SubjectVersion, Verdict, Version, VersionName,
 };

@@ -1,7 +1,7 @@
 //! Requests to the source's registry: rate limits, pages and error messages.
 
 use futures_util::{StreamExt, TryStreamExt, stream};
-use operations::schemas::{Error, RegistryClient};
+use operations::schemas::{Error, RegistryClient, is_too_large};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use serde::de::DeserializeOwned;
 use serde_json::value::RawValue;
@@ -96,14 +96,6 @@ impl Source {
             _ => "",
         };
         format!("{} returned {message} for {}{advice}", self.name(), path.split('?').next().unwrap_or(path))
-    }
-}
-
-fn is_too_large(error: &Error) -> bool {
-    match error {
-        Error::Refused { status, .. } => [413, 422].contains(status),
-        Error::Unreachable(why) => why.contains("the response is larger than"),
-        Error::Invalid(_) => false,
     }
 }
 
