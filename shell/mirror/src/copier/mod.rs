@@ -30,7 +30,7 @@ use crate::status::{LinkStatus, PartitionState};
 use crate::{Host, Link, Name, Spec};
 use lane::{Lane, LaneKey, Members};
 use metadata::Image;
-use metadata::config::{Overrides, Resource};
+use metadata::config::Overrides;
 use metadata::mirror::MirroredTopic;
 use pace::Pace;
 use partition::{Partition, Rules, Stage};
@@ -199,7 +199,7 @@ fn rules(image: &Image, spec: &Spec, topic: &Text, entry: &MirroredTopic) -> Rul
     Rules {
         source_id: entry.source_id,
         since: entry.since,
-        delete_retention_ms: image.overrides(&Resource::topic(topic.clone())).and_then(delete_retention_ms),
+        delete_retention_ms: delete_retention_ms(image.topic_overrides(topic)),
         allows_gaps: spec.allows_gaps(topic),
         has_own_retention: spec.has_own_retention(),
         copies_schemas: spec.copies_schemas,

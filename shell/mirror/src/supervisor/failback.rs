@@ -57,7 +57,7 @@ use crate::status::{DivergedPartition, DivergedTopic, LogOffsets, PromotedTopic}
 use crate::{Name, Result, Spec};
 use client::Target;
 use futures_util::FutureExt;
-use metadata::config::{Overrides, Resource};
+use metadata::config::Overrides;
 use metadata::mirror::Cut;
 use metadata::remote_storage::is_tiered;
 use record::Batches;
@@ -85,8 +85,7 @@ impl Supervisor {
                 "topic {name}: the source no longer has the topic or the link that copied it from here. Export its records, and \
                  delete it here to copy it again"
             ))?;
-            let configs = image.overrides(&Resource::topic(name.clone())).cloned().unwrap_or_default();
-            plans.push(self.plan_topic((name, entry.id), (copy, &topology), &configs).await?);
+            plans.push(self.plan_topic((name, entry.id), (copy, &topology), image.topic_overrides(name)).await?);
         }
         Ok(plans)
     }

@@ -15,7 +15,7 @@ use crate::{Error, Phase, Result, Spec};
 use client::admin::{Config, ConfigSource, DescribeTopicConfigs};
 use client::{Target, Topic};
 use metadata::Image;
-use metadata::config::{self, Overrides, Resource, ResourceKind};
+use metadata::config::{self, Overrides, ResourceKind};
 use metadata::mirror::{SourceTopic, is_followed};
 use types::{ErrorCode, Text};
 
@@ -126,7 +126,7 @@ impl Supervisor {
             Vec::from_iter(chunk.iter().map(|it| it.name.clone()).filter(|it| spec.is_reverse && exists(it)));
         let mut adoptions = reversal::check(&self.source, &self.local, spec, &existing).await?;
         for (source, described) in chunk.iter().zip(described) {
-            let current = image.overrides(&Resource::topic(source.name.clone())).into_iter().flatten();
+            let current = image.topic_overrides(&source.name).iter();
             let adoption = adoptions.remove(&source.name).transpose();
             // Retention must not delete diverged records before they are saved.
             let is_diverged = matches!(adoption, Ok(Some(Adoption { divergence: Some(_), .. })))
@@ -166,7 +166,7 @@ impl Supervisor {
 
     /// Each limit is the longer of the topic's here and the link's. The source's does not count.
     async fn with_kept_retention(&self, image: &Image, source: &Topic, mut mirror: SourceTopic) -> Result<SourceTopic> {
-        let mut here = image.overrides(&Resource::topic(source.name.clone())).cloned().unwrap_or_default();
+        let mut here = image.topic_overrides(&source.name).clone();
         if !RETENTION.into_iter().all(|name| here.contains_key(name)) {
             // Only a broker knows its defaults.
             let plain = Spec { configs: Overrides::new(), ..self.link.spec.clone() };

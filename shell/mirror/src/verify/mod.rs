@@ -15,7 +15,6 @@ use crate::{Error, Host, Link, Name, Result, copier};
 use chunk::Chunk;
 use comparison::Rules;
 use futures_util::future::join;
-use metadata::config::Resource;
 use progress::Unmatched;
 use std::collections::BTreeSet;
 use std::rc::Rc;
@@ -218,8 +217,7 @@ impl<'a> Verifier<'a> {
     }
 
     fn rules(&self, topic: &Text) -> Rules {
-        let image = self.host.image();
-        let is_compacted = image.overrides(&Resource::topic(topic.clone())).is_some_and(copier::is_compacted);
+        let is_compacted = copier::is_compacted(self.host.image().topic_overrides(topic));
         Rules { is_compacted, start_time: self.link.spec.start_time }
     }
 }
