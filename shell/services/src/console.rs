@@ -173,9 +173,11 @@ impl LocalAcls for Node {
 
 /// Whether something is denied only to some addresses including this one, or allowed only to others.
 fn restrict(acls: &[&Acl], address: IpAddr) -> bool {
-    let host = vltava_client::Text::from(operations::acl::host_of(address));
+    let host = operations::acl::host_of(address);
     let is_here = |acl: &Acl| {
-        acl.host.as_str() == ANY || acl.host == host || Cidr::parse(&acl.host).is_some_and(|it| it.contains(address))
+        acl.host.as_str() == ANY
+            || acl.host.as_str() == host
+            || Cidr::parse(&acl.host).is_some_and(|it| it.contains(address))
     };
     let without_host = |acl: &Acl| {
         (
