@@ -11,6 +11,15 @@ pub enum Digest {
 }
 
 impl Digest {
+    /// The code of its SCRAM mechanism in Kafka's requests and metadata records.
+    #[must_use]
+    pub fn mechanism_code(self) -> i8 {
+        match self {
+            Digest::Sha256 => 1,
+            Digest::Sha512 => 2,
+        }
+    }
+
     /// The length in bytes of a hash, and so of the keys and signatures.
     #[must_use]
     pub fn length(self) -> usize {
@@ -71,6 +80,20 @@ impl fmt::Debug for Credential {
 }
 
 impl Credential {
+    /// From a metadata record, whose `keys` are the stored and the server key. `None` if `iterations` is negative.
+    #[must_use]
+    pub fn of_stored(salt: &[u8], iterations: i32, keys: [&[u8]; 2]) -> Option<Credential> {
+        let [stored_key, server_key] = keys.map(<[u8]>::to_vec);
+        Some(Credential { salt: salt.to_vec(), iterations: iterations.try_into().ok()?, stored_key, server_key })
+    }
+
+    /// The user's credential among those that the nodes are configured with.
+    #[must_use]
+    pub fn find(configured: &[(Digest, String, Credential)], digest: Digest, user: &str) -> Option<Credential> {
+        let (.., credential) = configured.iter().find(|(known, name, _)| *known == digest && name == user)?;
+        Some(credential.clone())
+    }
+
     /// Derives the keys from a password that the client has already salted.
     #[must_use]
     pub fn of_salted(digest: Digest, salted: &[u8], salt: Vec<u8>, iterations: u32) -> Credential {

@@ -216,23 +216,10 @@ impl CredentialStore for KnownUsers<'_> {
     }
 
     fn credential(&self, digest: Digest, user: &str) -> Option<Credential> {
-        let mechanism = match digest {
-            Digest::Sha256 => metadata::users::SCRAM_SHA_256,
-            Digest::Sha512 => metadata::users::SCRAM_SHA_512,
-        };
-        let node_credential = || {
-            let mut node_credentials = self.context.node.node_credentials.iter();
-            node_credentials
-                .find(|(known, name, _)| *known == digest && name == user)
-                .map(|(.., credential)| credential.clone())
-        };
-        let Some(record) = self.context.image.users().credential(user, mechanism) else { return node_credential() };
-        Some(Credential {
-            salt: record.salt.to_vec(),
-            iterations: u32::try_from(record.iterations).ok()?,
-            stored_key: record.stored_key.to_vec(),
-            server_key: record.server_key.to_vec(),
-        })
+        match self.context.image.users().credential(user, digest.mechanism_code()) {
+            Some(it) => Credential::of_stored(&it.salt, it.iterations, [&it.stored_key, &it.server_key]),
+            None => Credential::find(&self.context.node.node_credentials, digest, user),
+        }
     }
 
     fn token(&self, digest: Digest, id: &str) -> Option<TokenUser> {

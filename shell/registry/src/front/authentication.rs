@@ -12,7 +12,6 @@ use super::audit::Audit;
 use axum::http::{HeaderMap, header};
 use base64ct::{Base64, Encoding};
 use http_guards::attempts::{Attempt, Attempts, Fingerprint, Status};
-use metadata::users::{SCRAM_SHA_256, SCRAM_SHA_512};
 use sasl::{Credential, Digest, SaslMechanism, TokenValidator, is_same};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
@@ -202,20 +201,10 @@ impl Account {
 }
 
 fn scram_credential(access: &Access, digest: Digest, user: &str) -> Option<Credential> {
-    let mechanism = match digest {
-        Digest::Sha256 => SCRAM_SHA_256,
-        Digest::Sha512 => SCRAM_SHA_512,
-    };
-    let Some(record) = access.image.users().credential(user, mechanism) else {
-        let of_node = access.node_credentials.iter().find(|(known, name, _)| *known == digest && name == user);
-        return of_node.map(|(.., credential)| credential.clone());
-    };
-    Some(Credential {
-        salt: record.salt.to_vec(),
-        iterations: u32::try_from(record.iterations).ok()?,
-        stored_key: record.stored_key.to_vec(),
-        server_key: record.server_key.to_vec(),
-    })
+    match access.image.users().credential(user, digest.mechanism_code()) {
+        Some(it) => Credential::of_stored(&it.salt, it.iterations, [&it.stored_key, &it.server_key]),
+        None => Credential::find(&access.node_credentials, digest, user),
+    }
 }
 
 fn challenges(access: &Access) -> Vec<&'static str> {
