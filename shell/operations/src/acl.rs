@@ -96,7 +96,7 @@ async fn authorizer(session: &dyn AdminSession) -> Result<(Authorizer, bool), Op
     let overview = session.request("describing the cluster", session.client().overview()).await?;
     let mut known: Vec<Config> = Vec::new();
     if let Some(first) = overview.brokers.first() {
-        let broker = Resource::Broker(Text::from(first.node.to_string()));
+        let broker = Resource::broker(first.node);
         known = session.client().configs(broker).await.unwrap_or_default();
     }
     Ok(authorizer_of(&known))
@@ -104,7 +104,7 @@ async fn authorizer(session: &dyn AdminSession) -> Result<(Authorizer, bool), Op
 
 /// The authorizer of a broker with these settings, and whether they include `super.users`.
 pub fn authorizer_of(known: &[Config]) -> (Authorizer, bool) {
-    let value = |name: &str| known.iter().find(|known| known.name == name)?.value.clone();
+    let value = |name: &str| Config::value_of(known, name);
     let has_super_users = value("super.users").is_some();
     let users = value("super.users").unwrap_or_default();
     let super_users = users.split(';').map(str::trim).filter(|user| !user.is_empty()).map(Text::from).collect();

@@ -21,6 +21,6 @@ async fn alter(
     change: ConfigChange,
     doing: &str,
 ) -> Result<(), OperationError> {
-    let (resource, changes) = (Resource::Broker(broker.to_string().into()), vec![(Text::from_static(SETTING), change)]);
+    let (resource, changes) = (Resource::broker(broker), vec![(Text::from_static(SETTING), change)]);
     session.request(&format!("{doing} broker {broker}"), session.client().alter_configs(resource, changes, false)).await
 }

@@ -53,7 +53,7 @@ async fn may_vote(session: &dyn AdminSession, snapshot: &ClusterSnapshot, node: 
     if !snapshot.live_brokers().contains(&node) || snapshot.cordoned.contains(&node) {
         return false;
     }
-    let configs = session.with_short_timeout(session.client().configs(Resource::Broker(node.to_string().into())));
+    let configs = session.with_short_timeout(session.client().configs(Resource::broker(node)));
     let forbids = |config: &Config| {
         let setting = (config.name.as_str(), config.value.as_deref().unwrap_or_default());
         config.source != ConfigSource::Default

@@ -8,7 +8,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use tokio::time::Instant;
 use vltava_client::{
-    Error, ErrorCode, NodeId, Overview, Partition, Quorum, QuorumReplica, Reassignment, Text, Topic, TopicPartition,
+    Config, Error, ErrorCode, NodeId, Overview, Partition, Quorum, QuorumReplica, Reassignment, Text, Topic,
+    TopicPartition,
 };
 
 const MIN_ISR: &str = "min.insync.replicas";
@@ -61,8 +62,7 @@ pub(crate) async fn min_isr(
     for (topic, configs) in described {
         match configs {
             Ok(configs) => {
-                let config = configs.iter().find(|config| config.name == MIN_ISR);
-                found.insert(topic, config.and_then(|config| config.value.as_ref()?.parse().ok()).unwrap_or(1));
+                found.insert(topic, Config::value_of(&configs, MIN_ISR).and_then(|it| it.parse().ok()).unwrap_or(1));
             }
             // It was deleted meanwhile.
             Err(refused) if refused.code == ErrorCode::UNKNOWN_TOPIC_OR_PARTITION => {}

@@ -1,7 +1,7 @@
 //! Requests that describe and alter the configuration of topics, brokers and groups.
 
 use super::request::{AdminRequest, Refused, done};
-use types::Text;
+use types::{NodeId, Text};
 use wire::describe_configs_request::DescribeConfigsResource;
 use wire::incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig};
 use wire::{DescribeConfigsRequest, IncrementalAlterConfigsRequest, ListConfigResourcesRequest, Request, Response};
@@ -22,6 +22,12 @@ pub enum Resource {
 }
 
 impl Resource {
+    /// The configuration of one broker.
+    #[must_use]
+    pub fn broker(node: NodeId) -> Resource {
+        Resource::Broker(node.to_string().into())
+    }
+
     fn on_wire(&self) -> (i8, Text) {
         match self {
             Resource::Topic(name) => (2, name.clone()),
@@ -108,6 +114,14 @@ pub struct Config {
     pub synonyms: Vec<(String, Option<String>, ConfigSource)>,
     /// The broker's description of the setting.
     pub documentation: Option<String>,
+}
+
+impl Config {
+    /// Returns the value of the named setting, or `None` if it is missing, sensitive or unset.
+    #[must_use]
+    pub fn value_of<'a>(configs: &'a [Config], name: &str) -> Option<&'a str> {
+        configs.iter().find(|config| config.name == name)?.value.as_deref()
+    }
 }
 
 #[derive(Clone, Debug)]

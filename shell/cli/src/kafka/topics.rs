@@ -12,7 +12,8 @@ use terminal::output::write_out;
 use terminal::session::Session;
 use terminal::table::printable;
 use vltava_client::{
-    ConfigSource, ErrorCode, NewTopic, NodeId, Partition, Reassignment, Resource, Text, Topic, TopicPartition, Uuid,
+    Config, ConfigSource, ErrorCode, NewTopic, NodeId, Partition, Reassignment, Resource, Text, Topic, TopicPartition,
+    Uuid,
 };
 
 const FILTERS: &str =
@@ -152,8 +153,7 @@ async fn describe(
     let name = &topic.name;
     let configs = session.client.configs(Resource::Topic(name.clone()));
     let mut configs = session.request(format!("describing topic `{name}`"), configs).await?;
-    let min_isr = configs.iter().find(|config| config.name == "min.insync.replicas");
-    let min_isr = min_isr.and_then(|config| config.value.as_ref()?.parse().ok()).unwrap_or(1);
+    let min_isr = Config::value_of(&configs, "min.insync.replicas").and_then(|it| it.parse().ok()).unwrap_or(1);
     configs.retain(|config| config.source != ConfigSource::Default);
     let reassignment = |partition: &Partition| moving.get(&(name.clone(), partition.index));
     let factor = |partition: &Partition| operations::health::replication_factor(name, partition, moving);

@@ -149,7 +149,7 @@ async fn contact(id: NodeId, member: &Member, access: &Access) -> Contact {
         Err(error) => return (Err(format!("cannot connect to {}:{}: {error}", address.0, address.1)), nothing()),
     };
     // A node rejects the request for another id, which also reveals an address that leads to the wrong node.
-    let configs = client.configs(Resource::Broker(Text::from(id.to_string())));
+    let configs = client.configs(Resource::broker(id));
     let directories =
         async { if member.broker_address.is_some() { client.log_dirs(id, None).await } else { Ok(Vec::new()) } };
     // Kafka has no health checks.

@@ -252,7 +252,7 @@ impl Client {
     /// node.
     pub async fn is_node(&self, node: NodeId) -> Result<Result<(), String>, Error> {
         // A broker describes only its own configuration.
-        let request = DescribeConfigs(Resource::Broker(Text::from(node.0.to_string().as_str())));
+        let request = DescribeConfigs(Resource::broker(node));
         let configs = match self.call(Target::Any, request).await {
             Err(Error::Refused(refused)) if refused.code == ErrorCode::INVALID_REQUEST => {
                 return Ok(Err(refused.to_string()));

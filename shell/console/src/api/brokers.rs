@@ -11,7 +11,7 @@ use vltava_client::{ConfigSource, NodeId, Resource};
 pub async fn configs(call: &Call) -> Outcome {
     let id: i32 = call.params.integer("broker", 0..=i32::MAX.into())?;
     check_running(call, id).await?;
-    let configs = call.client().configs(Resource::Broker(id.to_string().into())).await;
+    let configs = call.client().configs(Resource::broker(NodeId(id))).await;
     let mut configs = configs.doing(format!("describing the configuration of broker {id}"))?;
     configs.sort_by(|one, other| one.name.cmp(&other.name));
     let rows = configs.iter().map(|config| {

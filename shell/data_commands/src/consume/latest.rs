@@ -9,7 +9,7 @@ use terminal::error::CliError;
 use terminal::output::{name, some};
 use terminal::session::Session;
 use vltava_client::{
-    Bytes, ConsumedRecord, LibrdkafkaPartitioner, Offset, OffsetAt, PartitionIndex, Resource, Timestamp, Topic,
+    Bytes, Config, ConsumedRecord, LibrdkafkaPartitioner, Offset, OffsetAt, PartitionIndex, Resource, Timestamp, Topic,
     TopicPartition,
 };
 
@@ -147,7 +147,7 @@ impl Latest {
 /// Whether compaction can already have removed a tombstone that was written at `time`. It can if the settings cannot be read.
 async fn may_have_removed_tombstones(session: &Session, topic: &Topic, time: Timestamp) -> bool {
     let configs = session.client.configs(Resource::Topic(topic.name.clone())).await.unwrap_or_default();
-    let setting = |name: &str| configs.iter().find(|it| it.name == name)?.value.as_deref();
+    let setting = |name: &str| Config::value_of(&configs, name);
     let age_ms = jiff::Timestamp::now().as_millisecond().saturating_sub(time.0);
     let retention_ms = setting("delete.retention.ms").and_then(|it| it.parse::<i64>().ok());
     setting("cleanup.policy").is_none_or(|it| it.contains("compact")) && retention_ms.is_none_or(|it| age_ms >= it)

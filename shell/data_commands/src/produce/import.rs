@@ -38,6 +38,6 @@ impl Target {
     }
 
     fn get(&self, name: &str) -> Option<&str> {
-        self.0.iter().find(|config| config.name == name)?.value.as_deref()
+        Config::value_of(&self.0, name)
     }
 }

@@ -3,7 +3,7 @@
 use super::leader::Leader;
 use terminal::error::CliError;
 use terminal::session::Session;
-use vltava_client::{Offset, Resource, Timestamp};
+use vltava_client::{Config, Offset, Resource, Timestamp};
 
 pub struct Retention {
     /// The records below it are known to be deleted.
@@ -21,7 +21,7 @@ impl Retention {
         let topic = &leader.partition.0;
         let request = session.client.configs(Resource::Topic(topic.clone()));
         let configs = session.request(format!("describing the configuration of topic `{topic}`"), request).await?;
-        let value = |name: &str| configs.iter().find(|config| config.name == name)?.value.as_deref();
+        let value = |name: &str| Config::value_of(&configs, name);
         let limit = |name: &str| value(name)?.parse::<i64>().ok().filter(|limit| *limit >= 0);
         let has_policy = |policy: &str| value("cleanup.policy").is_some_and(|policies| policies.contains(policy));
         let is_at_size_limit = match limit("retention.bytes") {

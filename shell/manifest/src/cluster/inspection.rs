@@ -69,7 +69,7 @@ impl Cluster {
         // Kafka lists its brokers in a random order.
         let node = overview.brokers.iter().map(|it| it.node).filter(|it| self.node.is_none_or(|own| own == *it)).min();
         let node = node.ok_or_else(|| OperationError::failed("the broker has not joined its cluster yet"))?;
-        let configs = unless_denied(self.client.configs(Resource::Broker(node.to_string().into())).await);
+        let configs = unless_denied(self.client.configs(Resource::broker(node)).await);
         let configs = configs.map_err(self.context("describing a broker"))?.unwrap_or_default();
         let find = |name: &str| configs.iter().find(|it| it.name == name);
         let (mut authorizer, _) = operations::acl::authorizer_of(&configs);

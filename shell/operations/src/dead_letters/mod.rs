@@ -12,7 +12,7 @@ use crate::text::name;
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::time::Duration;
-use vltava_client::{ErrorCode, Offset, OffsetAt, Resource, Text, TopicPartition};
+use vltava_client::{Config, ErrorCode, Offset, OffsetAt, Resource, Text, TopicPartition};
 
 /// With a share group's id, names the consumer group whose committed offsets say which letters were sent back.
 pub const POSITION_GROUP_PREFIX: &str = "vltava-redrive.";
@@ -34,8 +34,8 @@ impl<'a> Queue<'a> {
     pub async fn open(session: &dyn AdminSession, group: &'a str) -> Result<Queue<'a>, OperationError> {
         let doing = format!("describing the configuration of group `{group}`");
         let configs = session.request(doing, session.client().configs(Resource::Group(group.into()))).await?;
-        let topic = configs.into_iter().find(|config| config.name == TOPIC_CONFIG).and_then(|config| config.value);
-        let Some(topic) = topic.filter(|topic| !topic.is_empty()).map(Text::from) else {
+        let Some(topic) = Config::value_of(&configs, TOPIC_CONFIG).filter(|topic| !topic.is_empty()).map(Text::from)
+        else {
             return Err(OperationError::missing(format!(
                 "group `{group}` has no dead-letter topic: set one with `vltava config alter --group {group} \
                  {TOPIC_CONFIG}=TOPIC`"
@@ -82,8 +82,7 @@ async fn warn_of_invalid_target(session: &dyn AdminSession, topic: &Text, exists
     let problem = if exists {
         // The command does not require the permission to describe the topic's configuration.
         let configs = session.client().configs(Resource::Topic(topic.clone())).await.unwrap_or_default();
-        let opt_in = configs.into_iter().find(|config| config.name == OPT_IN_CONFIG).and_then(|config| config.value);
-        if opt_in.is_none_or(|value| value.trim().eq_ignore_ascii_case("true")) {
+        if Config::value_of(&configs, OPT_IN_CONFIG).is_none_or(|value| value.trim().eq_ignore_ascii_case("true")) {
             return;
         }
         format!("does not have {OPT_IN_CONFIG}=true")

@@ -8,8 +8,8 @@ use std::collections::BTreeMap;
 use std::time::Instant;
 use vltava_client::batches::{FetchBatches, Visibility};
 use vltava_client::{
-    ConsumedRecord, Consumer, ConsumerOptions, Error, ErrorCode, Offset, OffsetAt, Reset, Resource, Text, TopicId,
-    TopicPartition,
+    Config, ConsumedRecord, Consumer, ConsumerOptions, Error, ErrorCode, Offset, OffsetAt, Reset, Resource, Text,
+    TopicId, TopicPartition,
 };
 
 /// The partitions whose last poll is kept. Each holds about one fetch, 1 MiB.
@@ -83,7 +83,7 @@ impl<'a> Originals<'a> {
         if self.ahead_ms_max.as_ref().is_none_or(|(known, _)| known != topic) {
             // Dead letters do not require the permission to describe the topic's configuration.
             let configs = self.session.client().configs(Resource::Topic(topic.clone())).await.unwrap_or_default();
-            let value = configs.into_iter().find(|config| config.name == AHEAD_CONFIG).and_then(|config| config.value);
+            let value = Config::value_of(&configs, AHEAD_CONFIG);
             self.ahead_ms_max = Some((topic.clone(), value.and_then(|value| value.parse().ok()).unwrap_or(i64::MAX)));
         }
         self.ahead_ms_max.as_ref().is_some_and(|(_, ms_max)| ahead_ms > *ms_max)

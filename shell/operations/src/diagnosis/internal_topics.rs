@@ -21,7 +21,9 @@ pub(super) fn findings(Cluster { metadata: overview, nodes, .. }: &Cluster, work
         let configs = workload.topic_configs.get(name).map_or(&[][..], Vec::as_slice);
         if name == SHARE_GROUP_STATE {
             findings.extend(share_state_cleanup(configs));
-        } else if let Some(policy) = value(configs, "cleanup.policy").filter(|policy| policy.contains("delete")) {
+        } else if let Some(policy) =
+            Config::value_of(configs, "cleanup.policy").filter(|policy| policy.contains("delete"))
+        {
             let what = format!("it has cleanup.policy={policy}, so retention deletes {content} still in use");
             let fix = format!(
                 "run `vltava topic alter {name} --config cleanup.policy=compact`, and do not add partitions; see \"Repair an \
@@ -29,8 +31,10 @@ pub(super) fn findings(Cluster { metadata: overview, nodes, .. }: &Cluster, work
             );
             findings.push(Finding::new(PROBLEM, &about, what).fix(fix));
         }
-        let configured =
-            nodes.values().find_map(|it| value(&it.configs, setting)?.parse().ok()).unwrap_or(DEFAULT_FACTOR);
+        let configured = nodes
+            .values()
+            .find_map(|it| Config::value_of(&it.configs, setting)?.parse().ok())
+            .unwrap_or(DEFAULT_FACTOR);
         let wanted = configured.min(overview.brokers.len());
         let factor = topic.partitions.iter().map(|partition| partition.replicas.len()).min();
         if let Some(factor) = factor.filter(|factor| *factor < wanted) {
@@ -65,7 +69,7 @@ fn share_state_cleanup(configs: &[Config]) -> Option<Finding> {
         |name: &str, found: &str| if name == "cleanup.policy" { found.contains("compact") } else { found != "-1" };
     let (mut found, mut options) = (Vec::new(), String::new());
     for (name, wanted) in safe {
-        if let Some(value) = value(configs, name).filter(|value| is_unsafe(name, value)) {
+        if let Some(value) = Config::value_of(configs, name).filter(|value| is_unsafe(name, value)) {
             found.push(format!("{name}={value}"));
             options += &format!(" --config {name}={wanted}");
         }
@@ -73,8 +77,4 @@ fn share_state_cleanup(configs: &[Config]) -> Option<Finding> {
     let what = format!("it has {}, so the broker deletes share group state still in use", found.join(" and "));
     let fix = format!("run `vltava topic alter {SHARE_GROUP_STATE}{options}`");
     (!found.is_empty()).then(|| Finding::new(PROBLEM, format!("topic {SHARE_GROUP_STATE}"), what).fix(fix))
-}
-
-fn value<'a>(configs: &'a [Config], name: &str) -> Option<&'a str> {
-    configs.iter().find(|config| config.name == name)?.value.as_deref()
 }

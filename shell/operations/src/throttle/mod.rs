@@ -96,7 +96,7 @@ pub async fn set_rates(
     rate: Rate,
 ) -> Result<(), OperationError> {
     for node in brokers {
-        alter(session, broker(*node), names, Some(&rate.0.to_string())).await.map_err(not_set)?;
+        alter(session, Resource::broker(*node), names, Some(&rate.0.to_string())).await.map_err(not_set)?;
     }
     Ok(())
 }
@@ -114,8 +114,8 @@ pub async fn clear_temporary(session: &dyn AdminSession, live: &BTreeSet<NodeId>
     // A principal that may not change throttles often cannot see them either, and must not be told that they are gone.
     if let Some(node) = live.first() {
         let changes = vec![(Text::from_static(RATES[0]), ConfigChange::Delete)];
-        let validated =
-            session.request("changing throttles", session.client().alter_configs(broker(*node), changes, true));
+        let validated = session
+            .request("changing throttles", session.client().alter_configs(Resource::broker(*node), changes, true));
         errors.extend(validated.await.err().map(|error| error.message));
     }
     match Temporary::begin(session, live).await {
@@ -142,7 +142,7 @@ pub async fn clear_rates(
 ) -> Vec<OperationError> {
     let mut errors = Vec::new();
     for node in brokers {
-        errors.extend(alter(session, broker(*node), names, None).await.err());
+        errors.extend(alter(session, Resource::broker(*node), names, None).await.err());
     }
     errors
 }
@@ -156,10 +156,6 @@ fn lists(copies: &Copies) -> BTreeMap<(&Text, &'static str), String> {
         }
     }
     lists.into_iter().map(|(key, replicas)| (key, Vec::from_iter(replicas).join(","))).collect()
-}
-
-fn broker(node: NodeId) -> Resource {
-    Resource::Broker(Text::from(node.to_string()))
 }
 
 /// Deletes the settings if there is no value.

@@ -6,7 +6,7 @@
 //! --cancel`. If any topic has a list of the operator's own, the brokers' rates may be the operator's too, so they
 //! stay.
 
-use super::{Copies, FOLLOWERS, LEADERS, RATES, Rate, alter, broker, involved, lists, not_set};
+use super::{Copies, FOLLOWERS, LEADERS, RATES, Rate, alter, involved, lists, not_set};
 use crate::error::OperationError;
 use crate::session::AdminSession;
 use crate::text::some;
@@ -49,7 +49,8 @@ impl<'a> Temporary<'a> {
         }
         // Beside a standing list, the rates may be the operator's.
         if throttle.standing.is_empty() {
-            let rates = brokers.intersection(live).flat_map(|node| RATES.map(|name| ((broker(*node), name), None)));
+            let rates =
+                brokers.intersection(live).flat_map(|node| RATES.map(|name| ((Resource::broker(*node), name), None)));
             throttle.restore.extend(rates);
         }
         Ok(throttle)
@@ -82,9 +83,10 @@ impl<'a> Temporary<'a> {
     }
 
     async fn set_rates(&mut self, node: NodeId, rate: Rate) -> Result<(), OperationError> {
-        let configs = self.session.request("describing throttles", self.session.client().configs(broker(node))).await?;
+        let configs =
+            self.session.request("describing throttles", self.session.client().configs(Resource::broker(node))).await?;
         for name in RATES {
-            let setting = (broker(node), name);
+            let setting = (Resource::broker(node), name);
             let own = find(&configs, name).filter(|it| it.source == ConfigSource::Broker);
             match own.filter(|_| !self.restore.contains_key(&setting)).map(|it| it.value.clone()) {
                 // Older releases of Kafka hide the value, so it could not be restored.

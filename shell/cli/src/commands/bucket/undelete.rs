@@ -9,7 +9,9 @@ use std::ops::Range;
 use terminal::error::CliError;
 use terminal::session::{Connection, DryRun, Session};
 use terminal::table::{Table, count, printable};
-use vltava_client::{ErrorCode, NewTopic, Offset, OffsetAt, Overview, PartitionIndex, Resource, Text, TopicPartition};
+use vltava_client::{
+    Config, ErrorCode, NewTopic, Offset, OffsetAt, Overview, PartitionIndex, Resource, Text, TopicPartition,
+};
 
 /// For a topic whose replication factor is lost. The cluster's default is usually 1, which one failed disk would lose again.
 const REPLICAS_MIN: usize = 3;
@@ -226,9 +228,9 @@ async fn original_replicas(session: &Session, overview: &Overview, topic: &Store
     }
     let Some(broker) = overview.brokers.first() else { return REPLICAS_MIN };
     // The user need not have the permission to describe configs.
-    let configs = session.client.configs(Resource::Broker(broker.node.to_string().into())).await.unwrap_or_default();
-    let default = configs.iter().find(|it| it.name == "default.replication.factor");
-    default.and_then(|it| it.value.as_deref()?.parse::<usize>().ok()).unwrap_or(0).max(REPLICAS_MIN)
+    let configs = session.client.configs(Resource::broker(broker.node)).await.unwrap_or_default();
+    let default = Config::value_of(&configs, "default.replication.factor");
+    default.and_then(|it| it.parse::<usize>().ok()).unwrap_or(0).max(REPLICAS_MIN)
 }
 
 /// A copy of the bucket has the same cluster id, but the brokers do not read it.

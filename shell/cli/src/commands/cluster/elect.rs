@@ -10,7 +10,7 @@ use terminal::output::{name, some, write_out};
 use terminal::selectors::{PartitionSelector, selected_partitions};
 use terminal::session::{DryRun, Session};
 use terminal::table::count;
-use vltava_client::{ElectionPlan, Error, ErrorCode, LeaderEpoch, NodeId, OffsetAt, Resource, TopicPartition};
+use vltava_client::{Config, ElectionPlan, Error, ErrorCode, LeaderEpoch, NodeId, OffsetAt, Resource, TopicPartition};
 
 /// How long an unclean election's winner may take to lead.
 const LEADER_WAIT: Duration = Duration::from_secs(10);
@@ -162,10 +162,9 @@ async fn serves(session: &Session, leader: NodeId, partition: TopicPartition) ->
 
 /// True also if the broker does not describe its settings, for example without the ACL.
 async fn may_have_bucket(session: &Session, broker: NodeId) -> bool {
-    let configs = session.client.configs(Resource::Broker(broker.to_string().into()));
+    let configs = session.client.configs(Resource::broker(broker));
     let Ok(configs) = session.with_short_timeout(configs).await else { return true };
-    let url = configs.iter().find(|config| config.name == "vltava.remote.storage.url");
-    url.and_then(|config| config.value.as_deref()).is_some_and(|url| !url.is_empty())
+    Config::value_of(&configs, "vltava.remote.storage.url").is_some_and(|url| !url.is_empty())
 }
 
 type Planned = (TopicPartition, ElectionPlan);

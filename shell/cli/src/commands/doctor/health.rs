@@ -16,7 +16,7 @@ const RESPONSE_BYTES_MAX: usize = 1 << 20;
 pub async fn read(session: &Session, broker: &Broker, node: &mut Node, time_limit: Duration) -> Result<(), String> {
     let (client, skipped) = (&session.client, "skipped the broker's health checks");
     let (configs, issues, dirs) = tokio::join!(
-        session.with_short_timeout(client.configs(Resource::Broker(broker.node.to_string().into()))),
+        session.with_short_timeout(client.configs(Resource::broker(broker.node))),
         session.with_short_timeout(client.health_issues(broker.node)),
         session.with_short_timeout(client.log_dirs(broker.node, Some(vec![])))
     );
@@ -59,10 +59,7 @@ async fn read_page(
 
 /// The port of the first listener for clients. If `reached` is no listener's own port, then ports are forwarded, and it stands in.
 fn first_listener_port(configs: &[Config], reached: u16) -> u16 {
-    let list = |name: &str| {
-        let value = configs.iter().find(|config| config.name == name).and_then(|config| config.value.as_deref());
-        value.unwrap_or_default().split(',').map(str::trim)
-    };
+    let list = |name: &str| Config::value_of(configs, name).unwrap_or_default().split(',').map(str::trim);
     let ports = Vec::from_iter(list("listeners").filter_map(|listener| {
         let (name, address) = listener.split_once("://")?;
         let is_for_clients = !list("controller.listener.names").any(|it| it.eq_ignore_ascii_case(name));

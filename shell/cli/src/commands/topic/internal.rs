@@ -4,7 +4,7 @@ use operations::names::{CONSUMER_OFFSETS, SHARE_GROUP_STATE, TRANSACTION_STATE, 
 use std::collections::BTreeSet;
 use terminal::error::CliError;
 use terminal::session::Session;
-use vltava_client::{ConfigChange, Resource, Text};
+use vltava_client::{Config, ConfigChange, Resource, Text};
 
 /// The default of Vltava's registry and of others.
 const SCHEMAS: &str = "_schemas";
@@ -62,7 +62,7 @@ pub fn state(topic: &str) -> &'static str {
 async fn registry_topic(session: &Session) -> Option<String> {
     let cluster = session.with_short_timeout(session.client.describe_cluster()).await.ok()?;
     let node = cluster.brokers.iter().find(|it| !it.is_fenced)?.broker.node;
-    let configs = session.client.configs_from(node, Resource::Broker(node.to_string().into()));
+    let configs = session.client.configs_from(node, Resource::broker(node));
     let configs = session.with_short_timeout(configs).await.ok()?;
-    configs.iter().find(|config| config.name == "vltava.schema.registry.topic")?.value.as_deref().map(str::to_owned)
+    Config::value_of(&configs, "vltava.schema.registry.topic").map(str::to_owned)
 }

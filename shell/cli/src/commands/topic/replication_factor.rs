@@ -10,7 +10,7 @@ use terminal::error::CliError;
 use terminal::output::{name, some};
 use terminal::session::Session;
 use terminal::table::count;
-use vltava_client::{Partition, Resource};
+use vltava_client::{Config, Partition, Resource};
 
 /// Change the replication factor of a topic while it is in use.
 #[derive(Debug, Args)]
@@ -54,8 +54,7 @@ impl SetReplicationFactor {
         };
         let mut notes = notes(&snapshot);
         let configs = session.client.configs(Resource::Topic(topic.name.clone())).await.unwrap_or_default();
-        let min_isr = configs.iter().find(|config| config.name == "min.insync.replicas");
-        let min_isr = min_isr.and_then(|config| config.value.as_ref()?.parse::<usize>().ok());
+        let min_isr = Config::value_of(&configs, "min.insync.replicas").and_then(|it| it.parse::<usize>().ok());
         if let Some(min_isr) = min_isr.filter(|min_isr| *min_isr > 1 && *min_isr >= factor) {
             notes.push(format!("min.insync.replicas is {min_isr}: writes with acks=all stop when one replica is down"));
         }
