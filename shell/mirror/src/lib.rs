@@ -37,6 +37,7 @@ pub use futures_util::future::LocalBoxFuture;
 pub use host::{Endpoint, Host, SchemaSummary, Transport};
 pub use metadata::mirror::{Link, Patterns, Phase, Promotion, Source, Spec};
 pub use schemas::{SchemaId, SchemaIds};
+pub use supervisor::acls::acl_record;
 pub use worker::Worker;
 
 /// A topic's name and a partition's index.

@@ -106,8 +106,7 @@ async fn authorizer(session: &dyn AdminSession) -> Result<(Authorizer, bool), Op
 pub fn authorizer_of(known: &[Config]) -> (Authorizer, bool) {
     let value = |name: &str| Config::value_of(known, name);
     let has_super_users = value("super.users").is_some();
-    let users = value("super.users").unwrap_or_default();
-    let super_users = users.split(';').map(str::trim).filter(|user| !user.is_empty()).map(Text::from).collect();
+    let super_users = acl::split(value("super.users").unwrap_or_default()).map(Text::from).collect();
     let allows_unnamed = value("allow.everyone.if.no.acl.found").is_some_and(|value| value == "true");
     (Authorizer { super_users, allows_unnamed }, has_super_users)
 }
@@ -119,24 +118,11 @@ fn rule_of(verdict: Verdict) -> Option<Uuid> {
     }
 }
 
-/// The ACLs in the form that the authorizer evaluates.
+/// The ACLs in the form that the authorizer evaluates, each with its index in the list as its id.
 pub fn index<'a>(rules: impl IntoIterator<Item = &'a Rule>) -> AclIndex {
-    (0_u128..).zip(rules).map(|(number, rule)| known(number, rule)).collect()
-}
-
-/// Converts an ACL to the broker's type, with its index in the list as its id.
-fn known(number: u128, rule: &Rule) -> acl::Acl {
-    acl::Acl {
-        id: Uuid(number.to_be_bytes()),
-        resource_type: rule.resource.code(),
-        resource_name: rule.name.clone(),
-        pattern_type: rule.pattern.code(),
-        principal: rule.principal.clone(),
-        host: rule.host.clone(),
-        operation: rule.operation.code(),
-        permission_type: rule.permission.code(),
-        ..Default::default()
-    }
+    let record =
+        |number: u128, rule: &Rule| acl::Acl { id: Uuid(number.to_be_bytes()), ..mirror::acl_record(rule.clone()) };
+    (0..).zip(rules).map(|(number, rule)| record(number, rule)).collect()
 }
 
 /// Normalizes an address to Java's format, because Kafka's brokers compare ACL hosts as text.

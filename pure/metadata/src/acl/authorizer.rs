@@ -141,7 +141,7 @@ impl Authorizer {
 }
 
 /// Splits `super.users`. The separator is a semicolon, because distinguished names contain commas.
-pub(crate) fn split(users: &str) -> impl Iterator<Item = &str> {
+pub fn split(users: &str) -> impl Iterator<Item = &str> {
     users.split(';').map(str::trim).filter(|user| !user.is_empty())
 }
 

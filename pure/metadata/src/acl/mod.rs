@@ -7,8 +7,7 @@ mod cidr;
 mod filter;
 mod index;
 
-pub(crate) use authorizer::split;
-pub use authorizer::{AccessRequest, Authorizer, CLASS, CLASS_OF_ZOOKEEPER, OPTIONAL, Verdict};
+pub use authorizer::{AccessRequest, Authorizer, CLASS, CLASS_OF_ZOOKEEPER, OPTIONAL, Verdict, split};
 pub use cidr::Cidr;
 pub use filter::Filter;
 pub use index::AclIndex;

@@ -60,7 +60,12 @@ impl Supervisor {
 pub(crate) async fn read(source: &Peer, spec: &Spec, topics: &BTreeSet<Text>) -> Result<Vec<Acl>> {
     let all = source.request(Target::Any, DescribeAcls(AclFilter::default())).await;
     let all = all.map_err(|error| error.context("cannot read the source's ACLs"))?;
-    let record = |acl: admin::Acl| Acl {
+    Ok(all.into_iter().filter(|acl| applies(acl, spec, topics)).map(acl_record).collect())
+}
+
+/// A described ACL as the metadata stores it, without an id.
+pub fn acl_record(acl: admin::Acl) -> Acl {
+    Acl {
         resource_type: acl.resource.code(),
         resource_name: acl.name,
         pattern_type: acl.pattern.code(),
@@ -69,8 +74,7 @@ pub(crate) async fn read(source: &Peer, spec: &Spec, topics: &BTreeSet<Text>) ->
         operation: acl.operation.code(),
         permission_type: acl.permission.code(),
         ..Acl::default()
-    };
-    Ok(all.into_iter().filter(|acl| applies(acl, spec, topics)).map(record).collect())
+    }
 }
 
 pub(crate) fn covers(acl: &Acl, topic: &str) -> bool {
