@@ -93,11 +93,8 @@ fn user(change: &PasswordChange) -> &Text {
 /// deleting one would revive the configured password. One that is already stored can be replaced, as in Kafka.
 fn is_protected(shard: &Shard, change: &PasswordChange) -> bool {
     let (node, user) = (&shard.context.node, user(change));
-    let mut configured = node
-        .node_credentials
-        .iter()
-        .filter(|(_, name, _)| **name == **user)
-        .map(|(digest, ..)| digest.mechanism_code());
+    let of_user = node.node_credentials.iter().filter(|(_, name, _)| **name == **user);
+    let mut configured = of_user.map(|(digest, ..)| digest.mechanism_code());
     let record = match change {
         PasswordChange::Remove { mechanism, .. } => return configured.any(|used| used == *mechanism),
         PasswordChange::Set(record) => record,

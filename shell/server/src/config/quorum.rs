@@ -3,8 +3,7 @@
 use super::address::{self, Address};
 use super::{Listener, ListenerAccess, Options};
 use broker::config::Settings;
-use broker::types::is_wildcard;
-use broker::types::{NodeId, SecurityProtocol};
+use broker::types::{NodeId, SecurityProtocol, is_wildcard};
 
 const VOTERS: &str = "--voters (controller.quorum.voters)";
 const JOIN: &str = "--join (controller.quorum.bootstrap.servers)";
