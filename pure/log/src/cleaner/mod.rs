@@ -41,8 +41,6 @@ use crate::producers::producer_table::ProducerTable;
 use crate::producers::read_marker;
 use crate::repair::walk;
 use crate::segment::batches::BatchReader;
-use crate::segment::fingerprints::Head;
-use crate::segment::index::{Entry, OffsetEntry, TimeEntry};
 use crate::segment::list::Digest;
 use crate::segment::txn_index::{self, Aborted};
 use crate::segment::{PartitionDir, Segment, log_path, order};
@@ -108,19 +106,9 @@ pub struct Cleaned {
 /// One new segment.
 #[derive(Debug)]
 pub(crate) struct Group {
-    pub base: Offset,
     pub sources: Vec<Offset>,
-    pub bytes: u32,
-    pub digest: Digest,
-    pub head: Head,
-    pub offsets: (u32, Option<OffsetEntry>),
-    pub times: (u32, Option<TimeEntry>),
-    pub first_timestamp: Timestamp,
-    pub max_timestamp: Timestamp,
-    pub max_timestamp_offset: Offset,
-    pub changed: Timestamp,
-    pub has_aborted: bool,
-    pub aborted_digest: u32,
+    /// Its file is not open.
+    pub segment: Segment<()>,
 }
 
 /// The latest offset of each key from `first_dirty` up to `end`.
@@ -381,7 +369,7 @@ struct Output<D: Disk> {
     counted_bytes: (u64, u64),
     /// The last batch, if it was dropped.
     dropped: Option<Header>,
-    segment: Segment<D::File>,
+    segment: Segment<()>,
     file: D::File,
     buffer: Vec<u8>,
     written: u64,
@@ -490,26 +478,19 @@ impl<D: Disk> Output<D> {
             return Err(Error::refused(ErrorCode::CORRUPT_MESSAGE, message));
         }
         self.write_indexes(job)?;
-        let has_aborted = !self.aborted.is_empty();
-        if has_aborted {
+        self.segment.offsets.release();
+        self.segment.times.release();
+        if !self.aborted.is_empty() {
             let bytes: Vec<u8> = self.aborted.iter().flat_map(Aborted::encode).collect();
             self.write_part(job, names::TXNINDEX, (0, bytes))?;
         }
-        Ok(Group {
-            base,
-            sources: self.sources.iter().map(|source| source.base).collect(),
-            bytes: self.segment.bytes,
-            digest: self.segment.digest,
-            head: self.segment.head(),
-            offsets: summary(&self.segment.offsets),
-            times: summary(&self.segment.times),
-            first_timestamp: self.segment.first_timestamp,
-            max_timestamp: self.segment.max_timestamp,
-            max_timestamp_offset: self.segment.max_timestamp_offset,
+        let segment = Segment {
             changed: self.sources.last().map_or(job.now, |source| source.changed),
-            has_aborted,
+            has_aborted: !self.aborted.is_empty(),
             aborted_digest: txn_index::digest(&self.aborted),
-        })
+            ..self.segment
+        };
+        Ok(Group { sources: self.sources.iter().map(|source| source.base).collect(), segment })
     }
 
     /// Makes an index end with these bytes, and syncs it.
@@ -522,8 +503,4 @@ impl<D: Disk> Output<D> {
         }
         Ok(file.sync()?)
     }
-}
-
-fn summary<E: Entry>(index: &crate::segment::index::Index<E>) -> (u32, Option<E>) {
-    (index.len(), index.newest())
 }

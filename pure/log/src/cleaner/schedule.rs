@@ -1,10 +1,9 @@
 //! Schedules compaction, selects its segments and swaps in the cleaned ones.
 
-use crate::cleaner::{CleanJob, Cleaned, Compaction, Source};
+use crate::cleaner::{CleanJob, Cleaned, Compaction, Group, Source};
 use crate::discard::Permit;
 use crate::maintenance::older_than;
 use crate::segment::Segment;
-use crate::segment::index::Index;
 use crate::{Disk, Error, Job, JobDone, Log, Reason, RemoveJob, Span, names};
 use types::{Instant, LeaderEpoch, Now, Offset, Timestamp};
 
@@ -219,12 +218,12 @@ impl<D: Disk> Log<D> {
                 Some(at) => {
                     let granted = permit.take().map_or_else(|| self.authorize(now, span, Reason::Compaction), Ok)?;
                     self.set_purged_offset(self.purged_offset().max(cleaned.purged_to));
-                    self.swap(now, at, &group, permit.insert(granted)).map_err(into_fatal)?;
+                    self.swap(now, at, group, permit.insert(granted)).map_err(into_fatal)?;
                 }
                 None => {
                     // Retention or truncation removed a segment meanwhile, or cleaning was paused.
                     all_swapped = false;
-                    jobs.push(Job::Remove(self.remove_cleaned(group.base)));
+                    jobs.push(Job::Remove(self.remove_cleaned(group.segment.base)));
                 }
             }
         }
@@ -241,37 +240,38 @@ impl<D: Disk> Log<D> {
     }
 
     /// A crash during the swap leaves either the old segments or a `.swap` file from which recovery completes it.
-    fn swap(&mut self, now: Now, at: usize, group: &crate::cleaner::Group, permit: &Permit) -> Result<(), Error> {
-        let path = |suffix: &str| names::path(&self.identity.folder, group.base, suffix);
-        let written = CLEANED_SUFFIXES.iter().filter(|suffix| group.has_aborted || **suffix != names::TXNINDEX);
+    fn swap(&mut self, now: Now, at: usize, group: Group, permit: &Permit) -> Result<(), Error> {
+        let Group { sources, segment: cleaned } = group;
+        let path = |suffix: &str| names::path(&self.identity.folder, cleaned.base, suffix);
+        let written = CLEANED_SUFFIXES.iter().filter(|suffix| cleaned.has_aborted || **suffix != names::TXNINDEX);
         for suffix in written.clone() {
             let path = path(suffix);
             self.disk.rename(&format!("{path}{}", names::CLEANED), &format!("{path}{}", names::SWAP))?;
         }
-        self.schedule_deletion(now, &group.sources, &CLEANED_SUFFIXES, permit)?;
-        self.schedule_deletion(now, &group.sources[1..], &[names::SNAPSHOT, names::GAP], permit)?;
+        self.schedule_deletion(now, &sources, &CLEANED_SUFFIXES, permit)?;
+        self.schedule_deletion(now, &sources[1..], &[names::SNAPSHOT, names::GAP], permit)?;
         for suffix in written {
-            let path = names::path(&self.identity.folder, group.base, suffix);
+            let path = names::path(&self.identity.folder, cleaned.base, suffix);
             self.disk.rename(&format!("{path}{}", names::SWAP), &path)?;
         }
         let segment = Segment {
-            bytes: group.bytes,
-            digest: group.digest,
-            head: group.head,
-            offsets: Index::in_file(group.offsets.0, group.offsets.1),
-            times: Index::in_file(group.times.0, group.times.1),
-            first_timestamp: group.first_timestamp,
-            max_timestamp: group.max_timestamp,
-            max_timestamp_offset: group.max_timestamp_offset,
-            changed: group.changed,
-            has_aborted: group.has_aborted,
-            aborted_digest: group.aborted_digest,
-            ..Segment::new(group.base, now.wall)
+            head: cleaned.head(),
+            bytes: cleaned.bytes,
+            digest: cleaned.digest,
+            offsets: cleaned.offsets,
+            times: cleaned.times,
+            first_timestamp: cleaned.first_timestamp,
+            max_timestamp: cleaned.max_timestamp,
+            max_timestamp_offset: cleaned.max_timestamp_offset,
+            changed: cleaned.changed,
+            has_aborted: cleaned.has_aborted,
+            aborted_digest: cleaned.aborted_digest,
+            ..Segment::new(cleaned.base, now.wall)
         };
         // Its contents are durable, but the rename is not yet.
         self.durability.sealed_changed();
-        self.open_files.forget(&group.sources);
-        self.segments.splice(at..at + group.sources.len(), [segment]);
+        self.open_files.forget(&sources);
+        self.segments.splice(at..at + sources.len(), [segment]);
         Ok(())
     }
 }

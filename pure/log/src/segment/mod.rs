@@ -104,12 +104,6 @@ impl<D: Disk> PartitionDir<'_, D> {
 }
 
 impl<F> Segment<F> {
-    pub(crate) fn head(&self) -> Head {
-        if self.bytes > 0 { self.head } else { Head::empty(self.base) }
-    }
-}
-
-impl<F: DiskFile> Segment<F> {
     pub(crate) fn new(base: Offset, now: Timestamp) -> Segment<F> {
         Segment {
             base,
@@ -134,34 +128,12 @@ impl<F: DiskFile> Segment<F> {
         }
     }
 
-    /// The time from which the segment's age counts: its largest timestamp, or without one its last change.
-    pub(crate) fn newest_time(&self) -> Timestamp {
-        if self.max_timestamp >= Timestamp(0) { self.max_timestamp } else { self.changed }
+    pub(crate) fn head(&self) -> Head {
+        if self.bytes > 0 { self.head } else { Head::empty(self.base) }
     }
 
     pub(crate) fn relative(&self, offset: Offset) -> Option<u32> {
         u32::try_from(offset.minus(self.base)).ok().filter(|relative| i32::try_from(*relative).is_ok())
-    }
-
-    /// Opens the `.log` file unless it is open. `Open::Create` creates it if it does not exist.
-    pub(crate) fn open<D: Disk<File = F>>(&mut self, dir: PartitionDir<'_, D>, how: Open) -> Result<&F, Error> {
-        if self.file.is_none() {
-            self.file = Some(dir.open(self.base, names::LOG, how)?);
-        }
-        Ok(self.file.as_ref().expect("it was just opened"))
-    }
-
-    /// Takes what the start of the file tells. Returns false if no batch begins there.
-    pub(crate) fn read_head(&mut self, file: &F, length: u32) -> bool {
-        let Ok(Some(first)) = Scan::new(file, 0, length).next() else { return false };
-        self.first_timestamp = first.header.max_timestamp;
-        self.head.note(0, &first.header);
-        if first.header.attributes.is_control()
-            && let Ok(head) = Head::read(self.base, file, length)
-        {
-            self.head = head;
-        }
-        true
     }
 
     /// Updates the index entries, timestamps and size for an appended batch. `interval` is `index.interval.bytes`.
@@ -194,6 +166,34 @@ impl<F: DiskFile> Segment<F> {
         if self.max_timestamp > self.times.newest().map_or(Timestamp::NONE, |entry| entry.timestamp) {
             self.times.push(TimeEntry { timestamp: self.max_timestamp, relative });
         }
+    }
+}
+
+impl<F: DiskFile> Segment<F> {
+    /// The time from which the segment's age counts: its largest timestamp, or without one its last change.
+    pub(crate) fn newest_time(&self) -> Timestamp {
+        if self.max_timestamp >= Timestamp(0) { self.max_timestamp } else { self.changed }
+    }
+
+    /// Opens the `.log` file unless it is open. `Open::Create` creates it if it does not exist.
+    pub(crate) fn open<D: Disk<File = F>>(&mut self, dir: PartitionDir<'_, D>, how: Open) -> Result<&F, Error> {
+        if self.file.is_none() {
+            self.file = Some(dir.open(self.base, names::LOG, how)?);
+        }
+        Ok(self.file.as_ref().expect("it was just opened"))
+    }
+
+    /// Takes what the start of the file tells. Returns false if no batch begins there.
+    pub(crate) fn read_head(&mut self, file: &F, length: u32) -> bool {
+        let Ok(Some(first)) = Scan::new(file, 0, length).next() else { return false };
+        self.first_timestamp = first.header.max_timestamp;
+        self.head.note(0, &first.header);
+        if first.header.attributes.is_control()
+            && let Ok(head) = Head::read(self.base, file, length)
+        {
+            self.head = head;
+        }
+        true
     }
 
     /// Writes the index entries that are only in memory.
