@@ -184,11 +184,9 @@ impl<D: Disk> Quorum<D> {
         let own = self.is_voter().then_some(me);
         Ballot {
             granted: own.into_iter().collect(),
-            rejected: BTreeSet::new(),
-            abstained: BTreeSet::new(),
-            unreachable: BTreeSet::new(),
             due: others.map(|id| (id, now.at)).collect(),
             deadline: now.at.plus_ms(wait_ms),
+            ..Ballot::default()
         }
     }
 

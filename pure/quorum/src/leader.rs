@@ -36,7 +36,6 @@ use crate::voters::Voter;
 use bytes::Bytes;
 use log::Disk;
 use record::{Builder, Template};
-use std::collections::BTreeMap;
 use types::limits::{METADATA_FETCHES_PARKED_MAX, METADATA_OBSERVERS_MAX};
 use types::{ErrorCode, Instant, LeaderEpoch, NodeId, Now, Offset, Timestamp, Uuid};
 
@@ -44,18 +43,6 @@ use types::{ErrorCode, Instant, LeaderEpoch, NodeId, Now, Offset, Timestamp, Uui
 const OBSERVER_MS: u64 = 300_000;
 
 impl LeaderState {
-    fn new(epoch_start: Offset, since: Instant) -> LeaderState {
-        LeaderState {
-            epoch_start,
-            since,
-            confirmed: false,
-            progress: BTreeMap::new(),
-            parked: Vec::new(),
-            begin_at: BTreeMap::new(),
-            change: None,
-        }
-    }
-
     /// A voter's progress. Only the directory id in the voter set counts; if that is not known yet, the one that
     /// fetched last.
     pub fn progress_of(&self, voter: &Voter) -> Option<(ReplicaKey, &Progress)> {
@@ -97,7 +84,8 @@ impl<D: Disk> Quorum<D> {
         self.note_caught_up();
         // A Kafka node that later runs on this directory exits if others report that it led an epoch unknown to it.
         self.persist();
-        self.role = Role::Leader(Box::new(LeaderState::new(self.storage.end(), now.at)));
+        let leading = LeaderState { epoch_start: self.storage.end(), since: now.at, ..LeaderState::default() };
+        self.role = Role::Leader(Box::new(leading));
         self.announce();
         let keys: Vec<ReplicaKey> = self.storage.voters().iter().map(Voter::key).collect();
         let granting = keys.iter().copied().filter(|key| granting.contains(&key.id)).collect();

@@ -26,7 +26,7 @@ pub(crate) struct Waiting {
 }
 
 /// The tally of a vote or pre-vote.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct Ballot {
     pub granted: BTreeSet<NodeId>,
     pub rejected: BTreeSet<NodeId>,
@@ -40,7 +40,7 @@ pub(crate) struct Ballot {
     pub deadline: Instant,
 }
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct FollowerState {
     pub leader: NodeId,
     /// When the leader last responded; `None` if it has not, or if the connection has closed since.
@@ -65,6 +65,7 @@ pub(crate) struct Download {
     pub bytes: Vec<u8>,
 }
 
+#[derive(Default)]
 pub(crate) struct LeaderState {
     /// The start offset of its epoch. Only committing a record of this epoch proves that earlier records are committed.
     pub epoch_start: Offset,
@@ -136,16 +137,8 @@ impl Ballot {
 
 impl FollowerState {
     pub fn new(leader: NodeId, now: Instant, fetch_timeout_ms: u64) -> FollowerState {
-        FollowerState {
-            leader,
-            last_response_at: None,
-            deadline: now.plus_ms(fetch_timeout_ms),
-            fetch_at: now,
-            fetching: None,
-            keepalive: None,
-            download: None,
-            update_at: now,
-        }
+        let deadline = now.plus_ms(fetch_timeout_ms);
+        FollowerState { leader, deadline, fetch_at: now, update_at: now, ..FollowerState::default() }
     }
 }
 

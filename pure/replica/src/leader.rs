@@ -77,7 +77,7 @@ pub(crate) enum LeadershipCheck {
 const SETTLED_MS: u64 = 5_000;
 
 /// A follower's state, from its fetches in this leader epoch.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct Progress {
     pub id: NodeId,
     pub broker_epoch: BrokerEpoch,
@@ -108,14 +108,9 @@ impl Progress {
             broker_epoch: BrokerEpoch::NONE,
             log_end: Offset::NONE,
             log_start: Offset::NONE,
-            fetched_at: None,
-            session: None,
-            polled_at: None,
             end_when_fetched: Offset::NONE,
             caught_up_at,
-            eligible: false,
-            joining: false,
-            joining_since: Instant(0),
+            ..Progress::default()
         }
     }
 

@@ -16,6 +16,7 @@ use types::{Instant, LeaderEpoch, NodeId, Offset};
 /// The maximum size of the queue. Further appends are rejected.
 const QUEUED_BYTES_MAX: usize = 64 << 20;
 
+#[derive(Default)]
 pub(crate) struct WriteQueue {
     pub epoch: LeaderEpoch,
     /// The version of the epoch znode, which changes when another controller is elected.
@@ -53,20 +54,7 @@ pub(crate) enum Migration {
 
 impl WriteQueue {
     pub fn new(epoch: LeaderEpoch, fence: i32, end: Offset, newest: Option<Pointer>, node_bytes: usize) -> WriteQueue {
-        WriteQueue {
-            epoch,
-            fence,
-            end,
-            queue: VecDeque::new(),
-            queued_bytes: 0,
-            batch: None,
-            snapshot: None,
-            newest,
-            batches: 0,
-            node_bytes,
-            migration: None,
-            mirror: MirrorQueue::default(),
-        }
+        WriteQueue { epoch, fence, end, newest, node_bytes, ..WriteQueue::default() }
     }
 
     pub fn queue(&mut self, records: &[Bytes]) -> Result<(), AppendError> {

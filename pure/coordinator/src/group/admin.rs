@@ -54,9 +54,7 @@ fn unknown(id: Text, is_error: bool, reason: &str) -> Described {
         message: is_error.then(|| format!("Group {id} {reason}.")),
         group: id,
         state: State::Dead.name(),
-        protocol_type: Text::default(),
-        protocol: Text::default(),
-        members: Vec::new(),
+        ..Described::default()
     }
 }
 

@@ -91,7 +91,7 @@ pub struct Join {
     pub can_skip_assignment: bool,
 }
 
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct JoinReply {
     pub error: ErrorCode,
     pub generation: Generation,
@@ -115,16 +115,7 @@ pub struct JoinedMember {
 impl JoinReply {
     #[must_use]
     pub fn refused(member: Text, error: ErrorCode) -> JoinReply {
-        JoinReply {
-            error,
-            generation: Generation::NONE,
-            protocol_type: None,
-            protocol: None,
-            leader: Text::default(),
-            skip_assignment: false,
-            member,
-            members: Vec::new(),
-        }
+        JoinReply { error, generation: Generation::NONE, member, ..JoinReply::default() }
     }
 }
 
@@ -320,7 +311,7 @@ pub struct DescribeGroups {
     pub knows_group_id_not_found: bool,
 }
 
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Described {
     pub error: ErrorCode,
     pub message: Option<String>,

@@ -120,11 +120,9 @@ impl Group {
             session_timeout_ms: join.session_timeout_ms,
             rebalance_timeout_ms: join.rebalance_timeout_ms,
             protocols: keep(&join.protocols),
-            assignment: Bytes::new(),
             joining: Some(token),
-            syncing: None,
             is_new: true,
-            knows_generation: false,
+            ..Member::default()
         };
         // It does not know its id yet, so it cannot send heartbeats. The timeout keeps abandoned joins from piling up.
         step.timers.set(self.session(&id), step.now.at.plus_ms(step.config.new_member_join_timeout_ms));

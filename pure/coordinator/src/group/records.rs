@@ -218,10 +218,8 @@ fn read_member(member: &MemberMetadata, protocol: Text) -> Member {
         rebalance_timeout_ms: if has_rebalance_timeout { member.rebalance_timeout } else { member.session_timeout },
         protocols: vec![(protocol, Bytes::copy_from_slice(&member.subscription))],
         assignment: Bytes::copy_from_slice(&member.assignment),
-        joining: None,
-        syncing: None,
-        is_new: false,
         knows_generation: true,
+        ..Member::default()
     }
 }
 

@@ -49,7 +49,7 @@ impl State {
     }
 }
 
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub struct Member {
     pub instance: Option<Text>,
     pub client_id: Text,

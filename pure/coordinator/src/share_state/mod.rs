@@ -54,6 +54,7 @@ pub enum Effect {
     Prune(Prune),
 }
 
+#[derive(Default)]
 pub struct Coordinator {
     config: Config,
     entries: BTreeMap<Key, Entry>,
@@ -68,14 +69,7 @@ pub struct Coordinator {
 impl Coordinator {
     #[must_use]
     pub fn new(config: Config) -> Coordinator {
-        Coordinator {
-            config,
-            entries: BTreeMap::new(),
-            holdings: Holdings::default(),
-            batch_offset: Offset::ZERO,
-            first_positions: 0,
-            maintenance: None,
-        }
+        Coordinator { config, ..Coordinator::default() }
     }
 
     /// A new interval applies after the current one.

@@ -180,10 +180,8 @@ fn to_classic<'a>(group: &Group, step: &Step, members: impl Iterator<Item = (&'a
             rebalance_timeout_ms: metadata.rebalance_timeout_ms,
             protocols: own.protocols.clone(),
             assignment: classic_assignment(step, &own.protocols[0].1, current.owned().collect::<BTreeSet<_>>()),
-            joining: None,
-            syncing: None,
-            is_new: false,
             knows_generation: true,
+            ..classic::Member::default()
         };
         classic.restore(id.detached(), member);
     }

@@ -37,7 +37,7 @@ const RECORD_RESERVE_BYTES: usize = 256;
 #[derive(Debug, Default)]
 pub(in crate::group) struct Resolutions(BTreeMap<Text, Resolution>);
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 struct Resolution {
     visible: TopicFilter,
     started_at: Timestamp,
@@ -123,11 +123,7 @@ pub(super) fn refresh_if_due(group: &Group, step: &mut Step, config: &Config, pa
         started_at: step.now.wall,
         metadata_version: step.metadata.version,
         remaining: group.index.patterns.keys().chain(new).cloned().collect(),
-        next_topic: Text::default(),
-        pattern_bytes: 0,
-        total_bytes: 0,
-        matches: BTreeMap::new(),
-        is_truncated: false,
+        ..Resolution::default()
     };
     step.resolutions.0.insert(group.id.clone(), resolution);
     step.start_timer(group::Timer::Consumer { group: group.id.clone(), timer: Timer::Patterns }, 0);
