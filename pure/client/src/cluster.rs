@@ -350,8 +350,7 @@ impl Cluster {
     pub fn want(&mut self, now: Instant, topic: &Text) -> bool {
         if !self.wanted.contains(topic.as_str()) {
             self.wanted.insert(topic.detached());
-            self.refresh_at = now;
-            self.refresh(now);
+            self.learn(now);
         }
         self.metadata.topic(topic).is_some()
     }
@@ -377,8 +376,7 @@ impl Cluster {
     /// Switches between requesting metadata for all topics and only for the wanted ones.
     pub fn want_all(&mut self, now: Instant, wants_all: bool) {
         self.wants_all = wants_all;
-        self.refresh_at = now;
-        self.refresh(now);
+        self.learn(now);
     }
 
     /// Schedules a refresh after the backoff, because the cached metadata is stale.

@@ -287,10 +287,7 @@ impl<D: Disk> Replica<D> {
     /// carries the high watermark. Only a leader that then reports the divergence again really lacks records.
     pub fn diverged(&mut self, now: Now, divergence: &Divergence) -> Result<Offset, Failure> {
         let (log, _) = self.following(divergence.leader_epoch)?;
-        let own = match log.epoch_end_offset(divergence.epoch) {
-            Some((_, end)) => end,
-            None => log.end_offset(),
-        };
+        let own = log.epoch_end_offset(divergence.epoch).map_or(log.end_offset(), |(_, end)| end);
         if own == log.end_offset() && own == log.start_offset() && log.latest_epoch() > Some(divergence.epoch) {
             // The diverging records are all deleted, so no truncation would remove their epoch, and the fetch would repeat.
             self.restart(now, own)?;

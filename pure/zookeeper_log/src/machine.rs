@@ -5,7 +5,7 @@ use crate::operation::{Failure, Node, Response};
 use crate::purpose::Purpose;
 use crate::state::{PartialRead, ZooKeeperLog};
 use crate::znodes::{Controller, Pointer};
-use types::{Instant, LeaderEpoch, Now};
+use types::{LeaderEpoch, Now};
 
 /// Backoff after a lost connection.
 const RETRY_MS: u64 = 100;
@@ -47,10 +47,8 @@ impl ZooKeeperLog {
                 None => {}
             },
             Input::Wake => {
-                let due = |(at, _): &(Instant, Purpose)| *at <= now.at;
-                let (due, later) = std::mem::take(&mut self.delayed).into_iter().partition(due);
-                self.delayed = later;
-                Vec::into_iter(due).for_each(|(_, purpose)| self.send(purpose));
+                let due = Vec::from_iter(self.delayed.extract_if(.., |(at, _)| *at <= now.at));
+                due.into_iter().for_each(|(_, purpose)| self.send(purpose));
             }
         }
     }

@@ -13,7 +13,7 @@ const CLEANED_SUFFIXES: [&str; 4] = [names::INDEX, names::TIMEINDEX, names::TXNI
 impl<D: Disk> Log<D> {
     /// While paused, no compaction starts, and the result of a running one is discarded.
     pub fn set_cleaning_paused(&mut self, is_paused: bool) {
-        self.cleaning.set_paused(is_paused);
+        self.cleaning.is_paused = is_paused;
     }
 
     /// Below this offset, compaction may have removed tombstones and transaction markers, here or in the log that this one copies.
@@ -52,7 +52,7 @@ impl<D: Disk> Log<D> {
     pub fn resume_cleaning(&self, mut compaction: Box<Compaction<D>>) -> Option<Box<Compaction<D>>> {
         let is_truncated = self.cleaning.running()? != self.durability.generation();
         let has_sources = compaction.job.sources.first().is_none_or(|first| first.base == self.segments[0].base);
-        let is_enabled = self.config.cleanup.compact && !self.cleaning.is_paused();
+        let is_enabled = self.config.cleanup.compact && !self.cleaning.is_paused;
         compaction.is_cancelled |= is_truncated || !has_sources || !is_enabled;
         Some(compaction)
     }
@@ -202,7 +202,7 @@ impl<D: Disk> Log<D> {
         };
         let span = Span::Before(cleaned.cleaned_to);
         let is_valid = generation == Some(self.durability.generation())
-            && !self.cleaning.is_paused()
+            && !self.cleaning.is_paused
             && self.may_discard(now, span, Reason::Compaction)?;
         // A compaction that continues an earlier one keeps its goal, or a steady producer would keep it running for ever.
         let unfinished_goal =

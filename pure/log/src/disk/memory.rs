@@ -62,12 +62,8 @@ enum Name {
     Directory,
 }
 
-/// A change of directory entries that is not durable yet.
-#[derive(Clone, Debug)]
-struct NameChange {
-    /// What each path refers to after the change; `None` if it was removed.
-    after: Vec<(String, Option<Name>)>,
-}
+/// A change of directory entries: what each path refers to afterwards, or `None` if it was removed.
+type NameChange = Vec<(String, Option<Name>)>;
 
 #[derive(Clone, Debug, Default)]
 struct Content {
@@ -84,6 +80,7 @@ struct Content {
 struct State {
     names: BTreeMap<String, Name>,
     durable_names: BTreeMap<String, Name>,
+    /// The changes that are not durable yet.
     pending: Vec<NameChange>,
     files: BTreeMap<u64, Content>,
     next_file: u64,
@@ -191,9 +188,9 @@ impl State {
         if self.capacity_bytes == u64::MAX { u64::MAX } else { self.capacity_bytes.saturating_sub(self.used_bytes()) }
     }
 
-    fn change(&mut self, after: Vec<(String, Option<Name>)>) {
+    fn change(&mut self, after: NameChange) {
         apply(&mut self.names, &after);
-        self.pending.push(NameChange { after });
+        self.pending.push(after);
         self.unswept_changes += 1;
         if self.unswept_changes > self.files.len() {
             self.sweep();
@@ -204,7 +201,7 @@ impl State {
     fn sweep(&mut self) {
         self.unswept_changes = 0;
         let mut reachable: BTreeSet<u64> = BTreeSet::new();
-        let pending = self.pending.iter().flat_map(|change| change.after.iter().filter_map(|(_, name)| name.as_ref()));
+        let pending = self.pending.iter().flat_map(|change| change.iter().filter_map(|(_, name)| name.as_ref()));
         for name in self.names.values().chain(self.durable_names.values()).chain(pending) {
             if let Name::File(id) = name {
                 reachable.insert(*id);
@@ -236,21 +233,21 @@ impl State {
         // directory of that name.
         let mut removed = BTreeSet::new();
         for mut change in std::mem::take(&mut self.pending).into_iter().rev() {
-            if change.after.iter().any(|(path, _)| parent(path) == directory || removed.contains(parent(path))) {
+            if change.iter().any(|(path, _)| parent(path) == directory || removed.contains(parent(path))) {
                 types::mark!(
                     "unsynced-change-in-renamed-directory",
-                    change.after.iter().all(|(path, _)| parent(path) != directory)
+                    change.iter().all(|(path, _)| parent(path) != directory)
                 );
-                removed.extend(change.after.iter().filter(|(_, name)| name.is_none()).map(|(path, _)| path.clone()));
-                newer.extend(change.after.iter().map(|(path, _)| path.clone()));
+                removed.extend(change.iter().filter(|(_, name)| name.is_none()).map(|(path, _)| path.clone()));
+                newer.extend(change.iter().map(|(path, _)| path.clone()));
                 durable.push(change);
             } else {
                 // A later sync must not restore the previous target of a name.
-                change.after.retain(|(path, _)| !newer.contains(path));
+                change.retain(|(path, _)| !newer.contains(path));
                 kept.push(change);
             }
         }
-        durable.iter().rev().for_each(|change| apply(&mut self.durable_names, &change.after));
+        durable.iter().rev().for_each(|change| apply(&mut self.durable_names, change));
         self.pending = kept.into_iter().rev().collect();
         self.record("sync directory", directory);
     }
@@ -260,7 +257,7 @@ impl State {
         self.boot += 1;
         let keep = index(self.rng.below(self.pending.len() as u64 + 1));
         for change in std::mem::take(&mut self.pending).into_iter().take(keep) {
-            apply(&mut self.durable_names, &change.after);
+            apply(&mut self.durable_names, &change);
         }
         // A file is lost with its directory.
         let directories: BTreeSet<String> = self

@@ -509,9 +509,8 @@ impl Producers {
 
     /// The first offset that is undecided, or decided by a marker at or above the high watermark.
     pub(crate) fn first_unstable(&self) -> Option<Offset> {
-        let open = self.open.first_key_value().map(|(first, _)| *first);
         let uncommitted = self.uncommitted.iter().map(|(first, _)| *first).min();
-        open.into_iter().chain(uncommitted).min()
+        self.first_open().into_iter().chain(uncommitted).min()
     }
 
     /// The first offset that no marker has decided.

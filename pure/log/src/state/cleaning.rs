@@ -20,7 +20,7 @@ enum Phase {
 #[derive(Debug)]
 pub(crate) struct Cleaning {
     phase: Phase,
-    is_paused: bool,
+    pub is_paused: bool,
     offset: Offset,
     synced_offset: Offset,
     /// Compactions follow each other up to here, whatever the dirty ratio. The last one had more keys than its map could hold.
@@ -68,14 +68,6 @@ impl Cleaning {
 
     pub(crate) fn reset(&mut self, offset: Offset) {
         (self.offset, self.synced_offset, self.goal) = (offset, offset, offset);
-    }
-
-    pub(crate) fn is_paused(&self) -> bool {
-        self.is_paused
-    }
-
-    pub(crate) fn set_paused(&mut self, is_paused: bool) {
-        self.is_paused = is_paused;
     }
 
     /// When the next compaction may start; `None` while one is running or cleaning is paused.

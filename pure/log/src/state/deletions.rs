@@ -30,7 +30,6 @@ impl Deletions {
 
     /// The next group of files whose delay has passed.
     pub(crate) fn take_due(&mut self, now: Instant) -> Option<Vec<String>> {
-        self.delayed.front().filter(|(due, _)| *due <= now)?;
-        self.delayed.pop_front().map(|(_, paths)| paths)
+        self.delayed.pop_front_if(|(due, _)| *due <= now).map(|(_, paths)| paths)
     }
 }

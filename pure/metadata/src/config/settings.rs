@@ -129,7 +129,7 @@ impl Settings {
         };
         let mut usable = overrides.cloned().unwrap_or_default();
         usable.retain(|name, value| !is_ignored(name, value));
-        self.layers[layer] = known(Some(&usable));
+        self.layers[layer] = known(&usable);
         usable.retain(|name, _| listener::split_listener(name).is_some());
         self.of_listeners[layer] = usable;
     }
@@ -279,9 +279,8 @@ fn unknown(name: &str) -> String {
 }
 
 /// The values that this release knows, finds valid and allows to be dynamic. Another release may have stored others.
-fn known(overrides: Option<&Overrides>) -> BTreeMap<&'static str, Text> {
-    let given = overrides.into_iter().flatten();
-    let valid = given.filter_map(|(name, value)| {
+fn known(overrides: &Overrides) -> BTreeMap<&'static str, Text> {
+    let valid = overrides.iter().filter_map(|(name, value)| {
         let definition = find(ResourceKind::Broker, name)?;
         definition.parse(value).ok().filter(|_| definition.mode != UpdateMode::ReadOnly)?;
         Some((definition.name, value.clone()))

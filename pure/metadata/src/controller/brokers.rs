@@ -157,7 +157,7 @@ fn restart(image: &Image, settings: &Settings, broker: &Broker, last_stop: LastS
         |partition| partition.counts_on(id) || partition.leader == Some(id) || partition.last_known_elr.contains(&id),
         |change| {
             note_losses(image, change, broker, last_stop);
-            if !was_fenced || change.before().eligible_leader_replicas.contains(&id) {
+            if !was_fenced || change.before.eligible_leader_replicas.contains(&id) {
                 change.leave_on_failure(id);
             }
         },
@@ -179,11 +179,11 @@ fn restart_unfenced(image: &Image, settings: &Settings, broker: &Broker, last_st
     };
     let mut records = walk(&rules, affects, |change| {
         note_losses(image, change, broker, last_stop);
-        change.new_epoch = last_stop != LastStop::Clean && change.before().leader == Some(id);
+        change.new_epoch = last_stop != LastStop::Clean && change.before.leader == Some(id);
     });
     records.extend(walk_broker(&Rules::new(image, settings).without(id), id, is_compared, |change| {
         note_losses(image, change, broker, last_stop);
-        if change.before().leader.is_some() {
+        if change.before.leader.is_some() {
             change.leave_isr(id);
         }
     }));
@@ -198,8 +198,8 @@ pub(super) fn distrust(image: &Image, settings: &Settings, id: NodeId) -> Vec<Re
 }
 
 fn note_losses(image: &Image, change: &mut Change<'_>, broker: &Broker, last_stop: LastStop) {
-    let is_lost = change.before().directory(broker.id).is_some_and(|directory| image.is_lost(directory));
-    if !is_lost && !broker.has_directory(change.before()) {
+    let is_lost = change.before.directory(broker.id).is_some_and(|directory| image.is_lost(directory));
+    if !is_lost && !broker.has_directory(change.before) {
         change.lost_log(broker.id);
     } else if is_lost || last_stop == LastStop::PowerLost {
         change.lost_end(broker.id);

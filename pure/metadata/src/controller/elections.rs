@@ -194,7 +194,7 @@ pub(super) fn forget_eligible(image: &Image, settings: &Settings) -> Vec<Record>
         |partition: &Partition| !partition.eligible_leader_replicas.is_empty() || !partition.last_known_elr.is_empty();
     walk(&rules, affects, |change| {
         if change.after.isr.is_empty() {
-            change.after.isr = change.before().eligible_leader_replicas.clone();
+            change.after.isr = change.before.eligible_leader_replicas.clone();
         }
     })
 }

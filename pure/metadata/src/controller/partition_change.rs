@@ -150,7 +150,7 @@ pub(super) enum Election {
 pub(super) struct Change<'a> {
     rules: &'a Rules<'a>,
     topic: &'a TopicRules,
-    before: &'a Partition,
+    pub before: &'a Partition,
     pub after: Partition,
     pub election: Election,
     /// Bumps the leader epoch even if the leader does not change.
@@ -187,11 +187,6 @@ impl<'a> Change<'a> {
             older_copy: None,
             eligible_below: if is_unconfirmed { 2 } else { 0 },
         }
-    }
-
-    /// The state before the change.
-    pub fn before(&self) -> &Partition {
-        self.before
     }
 
     pub fn leave_isr(&mut self, node: NodeId) {

@@ -59,7 +59,7 @@ fn alter_one(rules: &Rules<'_>, request: &Reassignment, allow_other_factor: bool
 
 /// Lists the target replicas first, in order, and then those to remove once the new ones are in sync.
 fn reassign(change: &mut Change<'_>, image: &Image, target: &[NodeId]) {
-    let before = change.before().clone();
+    let before = change.before.clone();
     let leaving = |node: &NodeId| !target.contains(node);
     // A replica that an earlier reassignment is still adding stays in `adding_replicas`.
     let awaited = |node: &NodeId| before.adding_replicas.contains(node) && !before.isr.contains(node);
@@ -85,7 +85,7 @@ fn cancel(
     request: &Reassignment,
     may_be_unclean: bool,
 ) -> Result<(), Refused> {
-    let before = change.before().clone();
+    let before = change.before.clone();
     if !before.is_reassigning() {
         return refuse!(NO_REASSIGNMENT_IN_PROGRESS, "No partition reassignment is in progress.");
     }
