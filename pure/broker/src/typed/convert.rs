@@ -1,20 +1,10 @@
-//! Conversions of the interface types between the caller's disk and `DynDisk`.
+//! Conversions of the interface types between disks: `erase` goes from the caller's to `DynDisk`, and `restore` back.
 
 use crate::boot::Start;
 use crate::interface::{Frame, Input, Job, JobDone, Message, Output, Part};
 use log::{Disk, DiskFile, DynDisk, DynFile, FileRange};
 
 const SAME_TYPE: &str = "a shard only has the disks that it was booted with";
-
-/// From the caller's disk to `DynDisk`.
-pub(super) trait Erase<T> {
-    fn erase(self) -> T;
-}
-
-/// From `DynDisk` back to the caller's disk.
-pub(super) trait Restore<T> {
-    fn restore(self) -> T;
-}
 
 /// Matches a value of the enum `$name`, and builds the same variant with another type parameter. The variants in brackets
 /// do not depend on the parameter.
@@ -27,88 +17,66 @@ macro_rules! convert {
     };
 }
 
-impl<D: Disk> Erase<Input> for Input<D> {
-    fn erase(self) -> Input {
-        convert!(self, Input [
-            Started, Opened { connection, peer, local, entrance }, Received { connection, frame }, Closed { connection },
-            Evicted { connection },
-            LinkCredentials { link, credentials }, LinkOpened { link, local, is_open }, LinkReceived { link, frame },
-            LinkClosed { link, reason }, ZooKeeper(input), Wake, Observe { ticket }, ObserveHealth { ticket },
-            CheckStop { ticket }, Diagnosed { ticket, diagnostics }, MirrorReport { ticket, report }, Stop,
-        ]
-            Input::JobDone { ticket, done } => Input::JobDone { ticket, done: job_done(done) },
-            Input::FromShard { from, message: sent } => Input::FromShard { from, message: message(sent) },
-        )
+pub(super) fn erase_input<D: Disk>(input: Input<D>) -> Input {
+    convert!(input, Input [
+        Started, Opened { connection, peer, local, entrance }, Received { connection, frame }, Closed { connection },
+        Evicted { connection },
+        LinkCredentials { link, credentials }, LinkOpened { link, local, is_open }, LinkReceived { link, frame },
+        LinkClosed { link, reason }, ZooKeeper(input), Wake, Observe { ticket }, ObserveHealth { ticket },
+        CheckStop { ticket }, Diagnosed { ticket, diagnostics }, MirrorReport { ticket, report }, Stop,
+    ]
+        Input::JobDone { ticket, done } => Input::JobDone { ticket, done: job_done(done) },
+        Input::FromShard { from, message: sent } => Input::FromShard { from, message: message(sent) },
+    )
+}
+
+pub(super) fn restore_output<D: Disk>(output: Output) -> Output<D> {
+    convert!(output, Output [
+        Close { connection, reason }, Pause { connection }, Resume { connection }, Dial { link, host, port, side },
+        SendLink { link, frame }, Hangup { link }, ZooKeeperSession { is_wanted }, ZooKeeper { token, operation },
+        Log { level, text, about }, Audit(event), Observed { ticket, observation }, Configured { settings },
+        Diagnose { ticket }, QueryMirror { ticket, query, may_alter }, Fatal { reason }, Stopped,
+    ]
+        Output::Send { connection, frame } => Output::Send { connection, frame: restore_frame(frame) },
+        Output::Job { ticket, job } => Output::Job { ticket, job: restore_job(job) },
+        Output::ToShard { to, message: sent } => Output::ToShard { to, message: message(sent) },
+    )
+}
+
+fn restore_frame<F: DiskFile>(frame: Frame) -> Frame<F> {
+    let part = |part| match part {
+        Part::Bytes(bytes) => Part::Bytes(bytes),
+        Part::File { file, position, length } => Part::File { file: file_of(file), position, length },
+    };
+    Frame { head: frame.head, rest: frame.rest.into_iter().map(part).collect() }
+}
+
+fn restore_job<D: Disk>(erased: Job) -> Job<D> {
+    job(erased, |disk| disk_of::<D>(disk).clone(), file_of)
+}
+
+pub(super) fn erase_start<D: Disk>(start: Start<D>) -> Start {
+    Start {
+        disks: start.disks.into_iter().map(|disk| disk.map(|disk| DynDisk::new(&disk))).collect(),
+        settings: start.settings,
+        shards: start.shards,
+        has_control_shard: start.has_control_shard,
+        seed: start.seed,
+        now: start.now,
+        listeners: start.listeners,
+        peer: start.peer,
+        voters: start.voters,
+        join: start.join,
+        join_cluster_id: start.join_cluster_id,
+        loggers: start.loggers,
+        metadata_apart: start.metadata_apart,
+        is_controller_alone: start.is_controller_alone,
+        in_zookeeper: start.in_zookeeper,
+        security: start.security,
     }
 }
 
-impl<D: Disk> Restore<Output<D>> for Output {
-    fn restore(self) -> Output<D> {
-        convert!(self, Output [
-            Close { connection, reason }, Pause { connection }, Resume { connection }, Dial { link, host, port, side },
-            SendLink { link, frame }, Hangup { link }, ZooKeeperSession { is_wanted }, ZooKeeper { token, operation },
-            Log { level, text, about }, Audit(event), Observed { ticket, observation }, Configured { settings },
-            Diagnose { ticket }, QueryMirror { ticket, query, may_alter }, Fatal { reason }, Stopped,
-        ]
-            Output::Send { connection, frame } => Output::Send { connection, frame: frame.restore() },
-            Output::Job { ticket, job } => Output::Job { ticket, job: job.restore() },
-            Output::ToShard { to, message: sent } => Output::ToShard { to, message: message(sent) },
-        )
-    }
-}
-
-impl<F: DiskFile> Restore<Frame<F>> for Frame {
-    fn restore(self) -> Frame<F> {
-        let part = |part| match part {
-            Part::Bytes(bytes) => Part::Bytes(bytes),
-            Part::File { file, position, length } => Part::File { file: file_of(file), position, length },
-        };
-        Frame { head: self.head, rest: self.rest.into_iter().map(part).collect() }
-    }
-}
-
-impl<D: Disk> Erase<Job> for Job<D> {
-    fn erase(self) -> Job {
-        job(self, DynDisk::new, DynFile::new)
-    }
-}
-
-impl<D: Disk> Restore<Job<D>> for Job {
-    fn restore(self) -> Job<D> {
-        job(self, |disk| disk_of::<D>(disk).clone(), file_of)
-    }
-}
-
-impl<D: Disk> Restore<JobDone<D>> for JobDone {
-    fn restore(self) -> JobDone<D> {
-        job_done(self)
-    }
-}
-
-impl<D: Disk> Erase<Start> for Start<D> {
-    fn erase(self) -> Start {
-        Start {
-            disks: self.disks.into_iter().map(|disk| disk.map(|disk| DynDisk::new(&disk))).collect(),
-            settings: self.settings,
-            shards: self.shards,
-            has_control_shard: self.has_control_shard,
-            seed: self.seed,
-            now: self.now,
-            listeners: self.listeners,
-            peer: self.peer,
-            voters: self.voters,
-            join: self.join,
-            join_cluster_id: self.join_cluster_id,
-            loggers: self.loggers,
-            metadata_apart: self.metadata_apart,
-            is_controller_alone: self.is_controller_alone,
-            in_zookeeper: self.in_zookeeper,
-            security: self.security,
-        }
-    }
-}
-
-fn job<A: Disk, B: Disk>(job: Job<A>, to_disk: fn(&A) -> B, to_file: fn(A::File) -> B::File) -> Job<B> {
+pub(super) fn job<A: Disk, B: Disk>(job: Job<A>, to_disk: fn(&A) -> B, to_file: fn(A::File) -> B::File) -> Job<B> {
     let range = |FileRange { file, position, length, first_length, ready_length, is_sealed, cached }| FileRange {
         file: to_file(file),
         position,
@@ -128,7 +96,7 @@ fn job<A: Disk, B: Disk>(job: Job<A>, to_disk: fn(&A) -> B, to_file: fn(A::File)
     )
 }
 
-fn job_done<A: Disk, B: Disk>(done: JobDone<A>) -> JobDone<B> {
+pub(super) fn job_done<A: Disk, B: Disk>(done: JobDone<A>) -> JobDone<B> {
     convert!(done, JobDone [
         Recovered(done), Log(done), Warmed(done), Read(done), Removed(done), Swapped(done), Checkpointed(done),
         Compacted(done), Snapshot(done), Remote(done), BackedUp(done), Repair(done), Planned(done),

@@ -7,8 +7,8 @@ use crate::interface::audit::AuditEvent;
 use crate::interface::job::{Job, JobDone, JobTarget};
 use crate::interface::security::AccessState;
 use crate::interface::{ConnId, Input, Level, Opaque, Outbox};
-use convert::{Erase, Restore};
-use log::{Disk, DynDisk};
+use convert::{erase_input, erase_start, restore_output};
+use log::{Disk, DynDisk, DynFile};
 use metadata::acl::AclIndex;
 use std::marker::PhantomData;
 use std::net::IpAddr;
@@ -50,14 +50,14 @@ pub fn boot_with_budget<D: Disk>(
     memory: Arc<types::memory::Budget>,
 ) -> Result<Booted<D>, BootError> {
     let crate::boot::Booted { shards, node_id, cluster_id, advertised, notes } =
-        crate::boot::boot(start.erase(), storage, memory)?;
+        crate::boot::boot(erase_start(start), storage, memory)?;
     let shards = shards.into_iter().map(|inner| Shard { inner, out: Outbox::default(), disk: PhantomData }).collect();
     Ok(Booted { shards, node_id, cluster_id, advertised, notes })
 }
 
 /// What `boot` would do with the log directories, one line each. Writes nothing.
 pub fn describe_startup<D: Disk>(start: Start<D>) -> Result<Vec<String>, BootError> {
-    crate::boot::describe_plan(&start.erase())
+    crate::boot::describe_plan(&erase_start(start))
 }
 
 /// The connections and partitions of one thread.
@@ -81,7 +81,7 @@ impl<D: Disk> Shard<D> {
 
     /// Handles one input, and appends its outputs to `out` in order.
     pub fn handle(&mut self, now: Now, input: Input<D>, out: &mut Outbox<D>) {
-        self.inner.handle(now, input.erase(), &mut self.out);
+        self.inner.handle(now, erase_input(input), &mut self.out);
         self.flush(out);
     }
 
@@ -177,7 +177,7 @@ impl<D: Disk> Shard<D> {
     }
 
     fn flush(&mut self, out: &mut Outbox<D>) {
-        out.outputs.extend(self.out.outputs.drain(..).map(Restore::restore));
+        out.outputs.extend(self.out.outputs.drain(..).map(restore_output::<D>));
     }
 }
 
@@ -185,7 +185,8 @@ impl<D: Disk> Job<D> {
     /// Does the work; waits for the disk.
     #[must_use]
     pub fn run(self) -> JobDone<D> {
-        let done = self.erase().execute().restore();
+        let job: Job = convert::job(self, DynDisk::new, DynFile::new);
+        let done = convert::job_done(job.execute());
         // Each shard has several job threads, and none of them leases what it would keep.
         record::release_buffers();
         done
