@@ -6,7 +6,7 @@ use super::authorization::Caller;
 use super::{Outcome, PartitionOp, Request, Shard, ShardOp, Step};
 use crate::interface::operation::UPLOAD_WAIT_MAX_MS;
 use ::metadata::acl::{Operation, ResourceType};
-use ::metadata::config::{Overrides, Resource, TopicConfig};
+use ::metadata::config::TopicConfig;
 use ::metadata::names::is_internal;
 use types::{ErrorCode, Offset, PartitionIndex, Text, Uuid};
 use wire::delete_records_request::DeleteRecordsPartition;
@@ -84,7 +84,6 @@ fn allowed(shard: &Shard, topic: &Text, is_from_link: bool) -> Result<(), ErrorC
     if is_internal(topic) {
         return Err(ErrorCode::INVALID_TOPIC_EXCEPTION);
     }
-    let set = shard.context.image.overrides(&Resource::topic(topic.clone()));
-    let config = TopicConfig::effective(&shard.context.settings.values, set.unwrap_or(&Overrides::new()));
+    let config = TopicConfig::effective(&shard.context.settings.values, image.topic_overrides(topic));
     if config.cleanup_policy.delete { Ok(()) } else { Err(ErrorCode::POLICY_VIOLATION) }
 }

@@ -21,7 +21,7 @@ fn moving(topic: &Topic, named: Option<&Vec<i32>>) -> Option<OngoingTopicReassig
     let partitions: Vec<OngoingPartitionReassignment> = (0..)
         .zip(&topic.partitions)
         .filter(|(index, _)| named.is_none_or(|named| named.contains(index)))
-        .filter(|(_, partition)| !partition.adding_replicas.is_empty() || !partition.removing_replicas.is_empty())
+        .filter(|(_, partition)| partition.is_reassigning())
         .map(|(index, partition)| ongoing(index, partition))
         .collect();
     let name = topic.name.clone();

@@ -19,7 +19,7 @@ use crate::takeover::{compatibility, image_of};
 pub use group_offsets::GroupChanges;
 use log::{Disk, DynDisk};
 use metadata::backup_history::{BackupId, FORK_OFFSETS, restore_time_record};
-use metadata::config::{Overrides, Resource, Settings, TopicConfig};
+use metadata::config::{Settings, TopicConfig};
 use metadata::names::{CONSUMER_OFFSETS, SHARE_GROUP_STATE, TRANSACTION_STATE};
 use metadata::{Image, Topic, wire_version};
 pub use partitions::PartitionReport;
@@ -264,9 +264,9 @@ impl Restore {
     /// A note on the topics that the bucket lacks by intent.
     #[must_use]
     pub fn excluded_topics(&self) -> Option<String> {
-        let (settings, none) = (self.selection.settings.with_dynamic(&self.image), Overrides::new());
+        let settings = self.selection.settings.with_dynamic(&self.image);
         let is_excluded = |topic: &&Arc<Topic>| {
-            let overrides = self.image.overrides(&Resource::topic(topic.name.clone())).unwrap_or(&none);
+            let overrides = self.image.topic_overrides(&topic.name);
             self.inventory.excluded.contains(&topic.id)
                 || !remote_config(&topic.name, &TopicConfig::effective(&settings, overrides)).uploads
         };

@@ -8,7 +8,7 @@
 use super::{PartitionReport, Restore};
 use crate::replicas::log_config::cleanup;
 use log::Cleanup;
-use metadata::config::{Overrides, Resource, TopicConfig};
+use metadata::config::TopicConfig;
 use remote::Retention;
 use remote::offline::Plan;
 use std::collections::{BTreeMap, BTreeSet};
@@ -36,9 +36,9 @@ impl Restore {
         let uploaded_later = BTreeSet::from_iter(
             reports.iter().filter(|it| it.uploaded_at > Some(self.backed_up_at)).map(|it| &it.topic),
         );
-        let (settings, none) = (self.selection.settings.with_dynamic(&self.image), Overrides::new());
+        let settings = self.selection.settings.with_dynamic(&self.image);
         let of_topic = |(topic, plans): (&Text, Vec<&Plan>)| {
-            let overrides = self.image.overrides(&Resource::topic(topic.clone())).unwrap_or(&none);
+            let overrides = self.image.topic_overrides(topic);
             let next = TopicConfig::effective(&settings, overrides);
             // The higher limit is always safe. Either policy can remove records, so the later one applies.
             let is_later = !self.damaged_backups.is_empty() || uploaded_later.contains(topic);

@@ -14,7 +14,7 @@ use crate::context::Context;
 use crate::interface::job::read_ranges;
 use crate::replicas::Replicas;
 use metadata::Refused;
-use metadata::config::{Overrides, Resource, TopicConfig};
+use metadata::config::TopicConfig;
 use metadata::controller::NewTopic;
 use record::{Codec, Header};
 use replica::{Isolation, Read, Replica};
@@ -241,8 +241,7 @@ fn target(context: &Context, name: &Text, source: PartitionIndex) -> Result<Targ
             living_only: false,
         }));
     };
-    let none = Overrides::new();
-    let overrides = context.image.overrides(&Resource::topic(name.clone())).unwrap_or(&none);
+    let overrides = context.image.topic_overrides(name);
     if !overrides.get(OPT_IN).is_some_and(|value| value.trim().eq_ignore_ascii_case("true")) {
         return Err(format!("it does not have {OPT_IN}=true"));
     }

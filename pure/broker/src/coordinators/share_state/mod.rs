@@ -14,7 +14,7 @@ use crate::interface::operation::{Outcome, ReplyTo, ShardOp};
 use crate::interface::share_state::{Op, Reply, Timer};
 use crate::replicas::Replicas;
 use coordinator::share_state::{self, Command, Config, Coordinator, Effect, Failure, Key, Request};
-use metadata::config::{Overrides, Resource, TopicConfig};
+use metadata::config::TopicConfig;
 use metadata::names::SHARE_GROUP_STATE;
 use persister::Persister;
 use pruning::Pruning;
@@ -154,8 +154,8 @@ pub(crate) fn reply_of(outcome: Outcome) -> share_state::Reply {
 /// The topic can have any configs: an operator may have created it, or a release without share groups.
 fn config(context: &Context) -> Config {
     let settings = &context.settings;
-    let overrides = context.image.overrides(&Resource::topic(Text::from_static(SHARE_GROUP_STATE)));
-    let topic = TopicConfig::effective(&settings.values, overrides.unwrap_or(&Overrides::new()));
+    let overrides = context.image.topic_overrides(&Text::from_static(SHARE_GROUP_STATE));
+    let topic = TopicConfig::effective(&settings.values, overrides);
     let updates = settings.unsigned(setting!("share.coordinator.snapshot.update.records.per.snapshot"));
     Config {
         // Compaction would keep only the last of a share partition's updates.
