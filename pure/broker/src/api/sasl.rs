@@ -6,7 +6,6 @@
 use super::{Request, Shard, Step};
 use crate::interface::audit::{AuditAction, AuditEvent};
 use crate::interface::{ConnId, Frame};
-use crate::requests::calls::{Call, Until};
 use crate::requests::sasl_authentication::{KnownUsers, SaslSession, Stage};
 use bytes::{BufMut, Bytes, BytesMut};
 use sasl::{Authenticated, AuthenticationFailure, SaslMechanism, ServerExchange, ServerStep};
@@ -213,6 +212,5 @@ fn refuse(shard: &Shard, step: Step, why: String) -> Step {
 }
 
 fn after(shard: &Shard, delay_ms: u64, then: impl FnOnce(&mut Shard) -> Step + Send + 'static) -> Step {
-    let until = Until::Time(shard.context.now.at.plus_ms(delay_ms));
-    Step::Call(Call { shard_ops: Vec::new(), until, then: Box::new(move |shard, _| then(shard)) })
+    Step::at(shard.context.now.at.plus_ms(delay_ms), then)
 }

@@ -56,6 +56,11 @@ impl<S> Step<S> {
             then(shard, outcomes.into_iter().next().expect("one operation has one outcome"))
         })
     }
+
+    /// Waits until `time`, then continues.
+    pub fn at(time: Instant, then: impl FnOnce(&mut S) -> Step<S> + Send + 'static) -> Step<S> {
+        Step::Call(Call { shard_ops: Vec::new(), until: Until::Time(time), then: Box::new(|shard, _| then(shard)) })
+    }
 }
 
 /// A request that waits.

@@ -6,9 +6,8 @@ use crate::context::Context;
 use crate::interface::metrics::HealthIssue;
 use crate::interface::operation::{ControllerOp, Outcome, ShardOp};
 use crate::interface::rpc::{Rpc, RpcChannel};
-use crate::requests::calls::Until;
 use crate::shard::Shard;
-use crate::shard::requests::{Call, Step};
+use crate::shard::requests::Step;
 use metadata::health::{self, Trait};
 use metadata::stop_check::{Objection, risks};
 use quorum::{Description, ReplicaView};
@@ -31,7 +30,7 @@ impl Shard {
             if is_zookeeper(&before) {
                 shard.probe_brokers();
             }
-            let finish = move |shard: &mut Shard, _| {
+            Step::at(began.plus_ms(OBSERVATION_MS), move |shard| {
                 let own = &shard.context.node;
                 let shards = (0..own.shards).map(types::ShardId).filter(|_| nodes.contains(&own.id));
                 let local = shards.flat_map(|shard| [ShardOp::Unfinished { shard }, ShardOp::Load { shard }]);
@@ -49,9 +48,7 @@ impl Shard {
                     reasons.retain(|(node, reason)| seen.insert((*node, reason.text.clone())));
                     then(shard, reasons)
                 })
-            };
-            let until = Until::Time(shard.context.now.at.plus_ms(OBSERVATION_MS));
-            Step::Call(Call { shard_ops: Vec::new(), until, then: Box::new(finish) })
+            })
         })
     }
 

@@ -6,11 +6,10 @@ use crate::interface::operation::{Outcome, PartitionOp, ShardOp};
 use crate::interface::rpc::{Rpc, RpcChannel, UPLOAD_TAG, latest_offsets_request};
 use crate::interface::{ConnId, Level};
 use crate::requests::SlotId;
-use crate::requests::calls::Until;
 use crate::requests::forwarding::Route;
 use crate::shard::Shard;
 use crate::shard::internal_requests::INTERNAL;
-use crate::shard::requests::{Call, FinalUploads, Step};
+use crate::shard::requests::{FinalUploads, Step};
 use bytes::Bytes;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -119,11 +118,11 @@ impl Shard {
     fn uploads_ended(&mut self, held: Arc<HeldRequest>, failed: Vec<TopicPartition>) {
         let retry_at = self.context.now.at.plus_ms(RETRY_MS);
         if !failed.is_empty() && retry_at < held.until {
-            let then = Box::new(move |shard: &mut Shard, _| {
+            let retry = Step::at(retry_at, move |shard| {
                 shard.request_uploads(held, failed);
                 Step::Silent
             });
-            return self.run(INTERNAL, Step::Call(Call { shard_ops: Vec::new(), until: Until::Time(retry_at), then }));
+            return self.run(INTERNAL, retry);
         }
         if !failed.is_empty() {
             let text = format!(

@@ -79,8 +79,8 @@ impl PendingFetch {
                 bytes if bytes >= u64::from(enough_bytes) => self.acquire(shard),
                 0 => self.wait(shard),
                 _ => {
-                    let until = Until::Time(shard.context.now.at.plus_ms(MEASURE_MS).min(self.wanted.deadline));
-                    Step::Call(Call { shard_ops: Vec::new(), until, then: Box::new(|shard, _| self.attempt(shard)) })
+                    let again_at = shard.context.now.at.plus_ms(MEASURE_MS).min(self.wanted.deadline);
+                    Step::at(again_at, |shard| self.attempt(shard))
                 }
             }
         })

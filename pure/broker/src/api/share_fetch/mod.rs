@@ -11,8 +11,6 @@ pub(super) mod session;
 use super::authorization::Caller;
 use super::{Request, Shard, Step};
 use crate::interface::share::{FetchLimits, SessionUpdate};
-use crate::requests::calls::Until;
-use crate::shard::requests::Call;
 use ::metadata::Refused;
 use ::metadata::quotas::Limit;
 use acknowledgements::Acknowledgements;
@@ -71,8 +69,7 @@ fn fail_session(shard: &mut Shard, request: Request, refused: Refused, deadline:
     if refused.code != ErrorCode::SHARE_SESSION_LIMIT_REACHED || deadline <= shard.context.now.at {
         return response::fail(shard, &request, refused);
     }
-    let then = Box::new(move |shard: &mut Shard, _| response::fail(shard, &request, refused));
-    Step::Call(Call { shard_ops: Vec::new(), until: Until::Time(deadline), then })
+    Step::at(deadline, move |shard| response::fail(shard, &request, refused))
 }
 
 fn partitions(body: &ShareFetchRequest) -> impl Iterator<Item = (TopicPartition, &FetchPartition)> {
