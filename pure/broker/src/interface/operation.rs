@@ -396,7 +396,9 @@ pub enum Outcome<D: Disk = DynDisk> {
     Producers(Vec<(ProducerId, log::Producer)>),
     Group(group::Reply),
     Transaction(transaction::Reply),
-    ShareState(Box<share_state::Reply>),
+    ShareState(Box<coordinator::share_state::Reply>),
+    /// In the order of the requested partitions.
+    EndOffsets(Vec<Result<Offset, ErrorCode>>),
     Share(Box<share::Reply<D::File>>),
     Controller(controller::Reply),
     Quorum(Box<quorum::Response>),
@@ -465,6 +467,7 @@ impl Outcome {
             | Outcome::Group(_)
             | Outcome::Transaction(_)
             | Outcome::ShareState(_)
+            | Outcome::EndOffsets(_)
             | Outcome::Share(_)
             | Outcome::Unverified { .. }
             | Outcome::Quorum(_)

@@ -1,7 +1,7 @@
-//! The operations, outcomes and timers of the share coordinator.
+//! The operations and timers of the share coordinator.
 
-use coordinator::share_state::{self, Command};
-use types::{ErrorCode, NodeId, Offset, PartitionIndex, TopicPartition};
+use coordinator::share_state::Command;
+use types::{NodeId, PartitionIndex, TopicPartition};
 
 #[derive(Debug)]
 pub enum Op {
@@ -11,13 +11,6 @@ pub enum Op {
     Call(Command),
     /// The high watermarks of partitions that another node leads.
     EndOffsets { leader: NodeId, partitions: Vec<TopicPartition> },
-}
-
-#[derive(Debug)]
-pub enum Reply {
-    State(share_state::Reply),
-    /// In the order of the partitions.
-    EndOffsets(Vec<Result<Offset, ErrorCode>>),
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

@@ -2,7 +2,7 @@
 
 use crate::coordinators::share_state::{Action, call_op, reply_of, rpc};
 use crate::interface::operation::{ControllerOp, Outcome, PartitionOp, ReplyTo, ShardOp, UPLOAD_WAIT_MAX_MS};
-use crate::interface::share_state::{self, Op, Timer};
+use crate::interface::share_state::{Op, Timer};
 use crate::shard::Shard;
 use coordinator::group::share::{Next, StateRequest};
 use coordinator::share_state::{Command, Reply};
@@ -45,8 +45,7 @@ impl Shard {
         let named: Vec<(Text, i32)> = partitions.iter().map(|one| (name(one.topic), one.partition.0)).collect();
         let encoded = rpc::encode_end_offsets(&self.context, &address, &named);
         let then = Box::new(move |shard: &mut Shard, response| {
-            let reply = share_state::Reply::EndOffsets(rpc::decode_end_offsets(&named, response));
-            shard.context.done.push((to, Outcome::ShareState(Box::new(reply))));
+            shard.context.done.push((to, Outcome::EndOffsets(rpc::decode_end_offsets(&named, response))));
         });
         self.peers.send_rpc(&mut self.context, encoded, then);
         Pending

@@ -8,7 +8,7 @@ use crate::api::request_limits::{admit, refuse_repeats};
 use crate::api::share_group_heartbeat::{authorize, error_of, group_op, reply_of};
 use crate::api::{Outcome, PartitionOp, Request, Shard, ShardOp, Step};
 use crate::coordinators::share_state;
-use crate::interface::share_state::{Op as ShareStateOp, Reply as ShareStateReply};
+use crate::interface::share_state::Op as ShareStateOp;
 use ::metadata::acl::{Operation, ResourceType};
 use coordinator::group::share::{Command, Partitions, Reply, by_topic};
 use coordinator::share_state::{self as state, Key, UNINITIALIZED_OFFSET, UNKNOWN_COUNT};
@@ -181,10 +181,7 @@ fn end_offsets(
 ) -> impl Iterator<Item = (TopicPartition, Result<Offset, ErrorCode>)> {
     let offsets = match outcome {
         Outcome::Listed(listed) => vec![Ok(listed.offset)],
-        Outcome::ShareState(reply) => match *reply {
-            ShareStateReply::EndOffsets(offsets) => offsets,
-            ShareStateReply::State(_) => unreachable!("the operation was for end offsets"),
-        },
+        Outcome::EndOffsets(offsets) => offsets,
         other => vec![Err(other.into_failure().0); partitions.len()],
     };
     partitions.into_iter().zip(offsets)

@@ -11,7 +11,7 @@ use crate::context::{Context, Deadline};
 use crate::coordinators::host::{Host, HostedCoordinator, partition_of, place};
 use crate::interface::metrics::SharePosition;
 use crate::interface::operation::{Outcome, ReplyTo, ShardOp};
-use crate::interface::share_state::{Op, Reply, Timer};
+use crate::interface::share_state::{Op, Timer};
 use crate::replicas::Replicas;
 use coordinator::share_state::{self, Command, Config, Coordinator, Effect, Failure, Key, Request};
 use metadata::config::TopicConfig;
@@ -34,7 +34,7 @@ impl HostedCoordinator for Coordinator {
     const COMMIT_TIMEOUT: metadata::config::Setting<i64> = setting!("share.coordinator.write.timeout.ms");
 
     fn outcome(reply: share_state::Reply) -> Outcome {
-        Outcome::ShareState(Box::new(Reply::State(reply)))
+        Outcome::ShareState(Box::new(reply))
     }
 }
 
@@ -140,10 +140,7 @@ pub(crate) fn call_op(command: Command) -> ShardOp {
 
 pub(crate) fn reply_of(outcome: Outcome) -> share_state::Reply {
     match outcome {
-        Outcome::ShareState(reply) => match *reply {
-            Reply::State(reply) => reply,
-            Reply::EndOffsets(_) => unreachable!("the operation was a command"),
-        },
+        Outcome::ShareState(reply) => *reply,
         other => {
             let (code, message) = other.into_response_error();
             Err(Failure { code, message })
