@@ -38,20 +38,16 @@ impl Membership {
         if context.image.controller(id).is_some_and(|registered| registered.incarnation_id == incarnation) {
             return;
         }
-        let record = record(context, incarnation, endpoint);
+        let request = &request(context, incarnation, endpoint);
         if self.is_active_controller(context) {
-            self.decide(context, &Command::RegisterController(Box::new(record)));
+            self.decide(context, &command(request));
             return self.drive_quorum(context);
         }
         let Some(to) = &self.controller_address() else { return };
         self.controller_registration.not_before = Some(now.plus_ms(BACKOFF_MS));
-        let (channel, request) = (RpcChannel::ControllerRegistration, &request(record));
-        self.send_rpc(
-            context,
-            &Rpc { to, channel, version: 0, request, timeout_ms: TIMEOUT_MS },
-            |membership, context, response| match response
-                .map(|response| (response.error_code, response.error_message.unwrap_or_default()))
-            {
+        let rpc = Rpc { to, channel: RpcChannel::ControllerRegistration, version: 0, request, timeout_ms: TIMEOUT_MS };
+        self.send_rpc(context, &rpc, |membership, context, response| {
+            match response.map(|response| (response.error_code, response.error_message.unwrap_or_default())) {
                 Ok((ErrorCode::NONE | ErrorCode::NOT_CONTROLLER, _)) => {
                     membership.controller_registration.not_before = None
                 }
@@ -59,47 +55,54 @@ impl Membership {
                     context.log(Level::Warn, format!("controller registration failed, retrying: {code}: {message}"))
                 }
                 Err(error) => context.log(Level::Debug, format!("controller registration failed, retrying: {error}")),
-            },
-        );
+            }
+        });
     }
 }
 
-fn record(context: &Context, incarnation_id: Uuid, endpoint: Endpoint) -> RegisterControllerRecord {
+fn request(context: &Context, incarnation_id: Uuid, endpoint: Endpoint) -> ControllerRegistrationRequest {
     let Endpoint { name, host, port, security_protocol } = endpoint;
-    let feature = |(name, min_supported_version, max_supported_version)| ControllerFeature {
-        name,
-        min_supported_version,
-        max_supported_version,
-        ..Default::default()
-    };
-    RegisterControllerRecord {
-        controller_id: context.node.id.0,
-        incarnation_id,
-        end_points: vec![ControllerEndpoint { name, host, port, security_protocol, ..Default::default() }],
-        features: context.node.features(&context.given).into_iter().map(feature).collect(),
-        ..Default::default()
-    }
-}
-
-fn request(record: RegisterControllerRecord) -> ControllerRegistrationRequest {
-    let listener = |ControllerEndpoint { name, host, port, security_protocol, .. }| Listener {
-        name,
-        host,
-        port,
-        security_protocol,
-        ..Default::default()
-    };
-    let feature = |ControllerFeature { name, min_supported_version, max_supported_version, .. }| Feature {
+    let feature = |(name, min_supported_version, max_supported_version)| Feature {
         name,
         min_supported_version,
         max_supported_version,
         ..Default::default()
     };
     ControllerRegistrationRequest {
-        controller_id: record.controller_id,
-        incarnation_id: record.incarnation_id,
-        listeners: record.end_points.into_iter().map(listener).collect(),
-        features: record.features.into_iter().map(feature).collect(),
+        controller_id: context.node.id.0,
+        incarnation_id,
+        listeners: vec![Listener { name, host, port, security_protocol, ..Default::default() }],
+        features: context.node.features(&context.given).into_iter().map(feature).collect(),
+        ..Default::default()
+    }
+}
+
+/// The command that records a registration, this node's or another's.
+pub(crate) fn command(request: &ControllerRegistrationRequest) -> Command {
+    Command::RegisterController(Box::new(RegisterControllerRecord {
+        controller_id: request.controller_id,
+        incarnation_id: request.incarnation_id,
+        end_points: request.listeners.iter().map(endpoint).collect(),
+        features: request.features.iter().map(feature).collect(),
+        ..Default::default()
+    }))
+}
+
+fn endpoint(listener: &Listener) -> ControllerEndpoint {
+    ControllerEndpoint {
+        name: listener.name.detached(),
+        host: listener.host.detached(),
+        port: listener.port,
+        security_protocol: listener.security_protocol,
+        ..Default::default()
+    }
+}
+
+fn feature(feature: &Feature) -> ControllerFeature {
+    ControllerFeature {
+        name: feature.name.detached(),
+        min_supported_version: feature.min_supported_version,
+        max_supported_version: feature.max_supported_version,
         ..Default::default()
     }
 }

@@ -9,7 +9,7 @@ pub(crate) mod broker_lifecycle;
 mod condition_requests;
 pub(crate) mod controller;
 mod controller_client;
-mod controller_registration;
+pub(crate) mod controller_registration;
 mod failure_detector;
 mod health;
 pub(crate) mod metadata_store;
