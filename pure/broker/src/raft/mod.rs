@@ -56,8 +56,10 @@ pub(crate) trait Rpc: wire::Call + InCluster {
     fn call(&self) -> Option<Call>;
     /// Converts the quorum's response to the wire message.
     fn to_wire(&self, response: Response) -> Self::Response;
-    /// Converts another node's wire response for the quorum.
-    fn read(response: Self::Response) -> Option<Response>;
+    /// Converts another node's wire response for the quorum. The default is for requests that the quorum never sends.
+    fn read(_: Self::Response) -> Option<Response> {
+        None
+    }
 }
 
 fn leader_view(id: i32, epoch: i32, endpoint: Option<(Text, u16)>) -> LeaderView {

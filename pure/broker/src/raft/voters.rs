@@ -53,11 +53,6 @@ fn change(response: Response) -> (ErrorCode, Option<Text>) {
     }
 }
 
-fn changed(error: ErrorCode, message: Option<Text>) -> ChangeResponse {
-    let message = message.map(|text| text.to_string()).unwrap_or_default();
-    ChangeResponse { error, message, leader: leader_view(-1, -1, None) }
-}
-
 impl Rpc for AddRaftVoterRequest {
     const VERSION: i16 = 1;
 
@@ -74,10 +69,6 @@ impl Rpc for AddRaftVoterRequest {
         let (error_code, error_message) = change(response);
         AddRaftVoterResponse { error_code, error_message, ..Default::default() }
     }
-
-    fn read(response: AddRaftVoterResponse) -> Option<Response> {
-        Some(Response::AddVoter(changed(response.error_code, response.error_message)))
-    }
 }
 
 impl Rpc for RemoveRaftVoterRequest {
@@ -91,10 +82,6 @@ impl Rpc for RemoveRaftVoterRequest {
     fn to_wire(&self, response: Response) -> RemoveRaftVoterResponse {
         let (error_code, error_message) = change(response);
         RemoveRaftVoterResponse { error_code, error_message, ..Default::default() }
-    }
-
-    fn read(response: RemoveRaftVoterResponse) -> Option<Response> {
-        Some(Response::RemoveVoter(changed(response.error_code, response.error_message)))
     }
 }
 
