@@ -15,7 +15,6 @@ use crate::interface::metrics::Counters;
 use crate::interface::node::{EffectiveSettings, Node};
 use crate::interface::operation::{CallId, Outcome, ReplyTo};
 use crate::interface::rpc::Address;
-use crate::interface::security::PeerListener;
 use crate::interface::shard_map::ShardMap;
 use crate::interface::{Level, LinkId, LogFields, Message, Outbox, Output, TICK_MS, TICK_US, Ticket};
 use crate::interface::{share, share_state};
@@ -271,8 +270,7 @@ impl Context {
 
     /// A broker's inter-broker address.
     pub fn broker_address(&self, broker: NodeId) -> Option<Address> {
-        let endpoint = self.node.endpoint_of(self.image.broker(broker)?)?;
-        Some(Address { host: endpoint.host.clone(), port: endpoint.port, side: PeerListener::Brokers })
+        self.node.address_of(self.image.broker(broker)?)
     }
 
     pub fn transaction_config(&self) -> coordinator::transaction::Config {

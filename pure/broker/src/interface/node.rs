@@ -1,7 +1,8 @@
 //! This node's identity, listeners and effective settings.
 
 use crate::interface::loggers::Loggers;
-use crate::interface::security::Security;
+use crate::interface::rpc::Address;
+use crate::interface::security::{PeerListener, Security};
 use metadata::config::Settings;
 use metadata::{Broker, Endpoint};
 use sasl::{Credential, Digest};
@@ -120,6 +121,12 @@ impl Node {
     /// A broker's inter-broker endpoint, or its first if it has no listener of that name.
     pub fn endpoint_of<'a>(&self, broker: &'a Broker) -> Option<&'a Endpoint> {
         broker.endpoint(&self.inter_broker).or(broker.endpoints.first())
+    }
+
+    /// The address of that endpoint.
+    pub(crate) fn address_of(&self, broker: &Broker) -> Option<Address> {
+        let endpoint = self.endpoint_of(broker)?;
+        Some(Address { host: endpoint.host.clone(), port: endpoint.port, side: PeerListener::Brokers })
     }
 }
 

@@ -23,7 +23,7 @@ impl fmt::Display for Address {
 }
 
 /// The first version of ApiVersions with tagged fields and the metadata offset.
-pub(crate) const API_VERSIONS_TAGGED: i16 = 3;
+const API_VERSIONS_TAGGED: i16 = 3;
 
 /// An ApiVersions request that names its software, as it must from that version on.
 pub(crate) fn software_request(unknown_tagged_fields: TaggedFields) -> ApiVersionsRequest {
@@ -208,6 +208,13 @@ impl<C: Call> Rpc<'_, C> {
             frame,
             transcode: transcode::<C>,
         }
+    }
+}
+
+impl<'a> Rpc<'a, ApiVersionsRequest> {
+    /// For a `software_request`, in the first version that carries its fields.
+    pub fn probe(to: &'a Address, channel: RpcChannel, request: &'a ApiVersionsRequest, timeout_ms: u64) -> Self {
+        Rpc { to, channel, version: API_VERSIONS_TAGGED, request, timeout_ms }
     }
 }
 

@@ -12,7 +12,6 @@
 
 use crate::context::Context;
 use crate::interface::rpc::{Address, Rpc, RpcChannel, RpcError};
-use crate::interface::security::PeerListener;
 use crate::interface::{Level, LogFields};
 use crate::membership::{Event, Membership};
 use metadata::condition::{Condition, Policy};
@@ -154,10 +153,9 @@ impl Membership {
             .image()
             .broker(broker)
             .filter(|registered| registered.epoch == epoch && !registered.fenced && registered.is_vltava());
-        let Some(endpoint) = registered.and_then(|registered| context.node.endpoint_of(registered)) else {
+        let Some(to) = registered.and_then(|registered| context.node.address_of(registered)) else {
             return;
         };
-        let to = Address { host: endpoint.host.clone(), port: endpoint.port, side: PeerListener::Brokers };
         self.probe(context, to, PROBE_RETRIES_MAX, move |membership, context, result| {
             let Err(error) = result else { return };
             let last_heartbeat = membership.active().and_then(|active| active.last_heartbeat.get(&broker).copied());

@@ -2,7 +2,6 @@
 
 use crate::context::Context;
 use crate::interface::rpc::Address;
-use crate::interface::security::PeerListener;
 use crate::membership::Membership;
 use std::collections::BTreeMap;
 use types::NodeId;
@@ -13,13 +12,8 @@ impl Membership {
     pub fn vltava_peers(&mut self, context: &Context) -> BTreeMap<NodeId, Option<Address>> {
         let Some(controller_host) = &mut self.controller_host else { return BTreeMap::new() };
         let is_current = self.lifecycle.is_some() || controller_host.active.is_some();
-        let brokers = controller_host.image().brokers().filter(|broker| broker.is_vltava()).map(|broker| {
-            let endpoint = context.node.endpoint_of(broker).filter(|_| is_current && !broker.fenced);
-            (
-                broker.id,
-                endpoint.map(|at| Address { host: at.host.clone(), port: at.port, side: PeerListener::Brokers }),
-            )
-        });
+        let brokers = controller_host.image().brokers().filter(|broker| broker.is_vltava());
+        let brokers = brokers.map(|it| (it.id, context.node.address_of(it).filter(|_| is_current && !it.fenced)));
         let mut peers = BTreeMap::from_iter(brokers);
         if let Some(quorum) = controller_host.store.quorum() {
             for (id, at) in quorum.voter_endpoints().filter(|(id, _)| !context.image.is_kafka_controller(*id)) {

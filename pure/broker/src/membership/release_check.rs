@@ -13,7 +13,6 @@
 use crate::context::Context;
 use crate::interface::operation::{ControllerOp, Outcome, ReplyTo};
 use crate::interface::rpc::{Address, Rpc, RpcChannel, software_request};
-use crate::interface::security::PeerListener;
 use crate::interface::{Level, LogFields, Output};
 use crate::membership::Membership;
 use crate::probe;
@@ -84,11 +83,10 @@ impl Membership {
         to: ReplyTo,
     ) -> Poll<Outcome> {
         let is_suspect = broker.id != context.node.id && has_low_level(&broker);
-        let Some(endpoint) = context.node.endpoint_of(&broker).filter(|_| is_suspect) else {
+        let Some(address) = context.node.address_of(&broker).filter(|_| is_suspect) else {
             self.release_check.old.remove(&broker.id);
             return self.run_controller_op(context, ControllerOp::Register { broker, last_stop }, to);
         };
-        let address = Address { host: endpoint.host.clone(), port: endpoint.port, side: PeerListener::Brokers };
         self.probe_release(context, broker.id, &address, move |membership, context, release| {
             let outcome = match release {
                 Release::Old(refused) => Ready(Outcome::Controller(Reply::RegisterBroker(Err(refused)))),

@@ -17,7 +17,7 @@ use crate::context::Context;
 use crate::interface::Message;
 use crate::interface::condition::Staleness;
 use crate::interface::metrics::HealthIssue;
-use crate::interface::rpc::{API_VERSIONS_TAGGED, Rpc, RpcChannel, RpcError, software_request};
+use crate::interface::rpc::{Rpc, RpcChannel, RpcError, software_request};
 use crate::membership::Membership;
 use types::{Instant, Offset, ShardId};
 
@@ -115,13 +115,7 @@ impl Membership {
         self.staleness.round = Some(Round { missing: peers.len(), newest: Offset::NONE, all_timed_out: true });
         let request = &software_request(Default::default());
         for to in &peers {
-            let rpc = Rpc {
-                to,
-                channel: RpcChannel::Staleness,
-                version: API_VERSIONS_TAGGED,
-                request,
-                timeout_ms: PROBE_TIMEOUT_MS,
-            };
+            let rpc = Rpc::probe(to, RpcChannel::Staleness, request, PROBE_TIMEOUT_MS);
             self.send_rpc(context, &rpc, |membership, context, result| {
                 let offset = result.map(|response| Offset(response.finalized_features_epoch));
                 membership.staleness.end_probe(context.now.at, &offset);

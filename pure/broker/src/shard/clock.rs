@@ -3,7 +3,7 @@
 use crate::clock_check::{PEERS_MAX, Response, TIMEOUT_MS};
 use crate::interface::Message;
 use crate::interface::clock::{Clock, ClusterTime, Reading, STEP_MS, TOLERANCE_MS};
-use crate::interface::rpc::{API_VERSIONS_TAGGED, Rpc, RpcChannel, software_request};
+use crate::interface::rpc::{Rpc, RpcChannel, software_request};
 use crate::shard::Shard;
 use types::codec::TaggedFields;
 use types::{Now, ShardId};
@@ -44,13 +44,7 @@ impl Shard {
         self.clock_check.begin(&self.context, peers.len(), has_fenced_peers);
         let request = &software_request(self.context.clock_reading().to_fields(self.context.now.at));
         for (node, to) in peers {
-            let rpc = Rpc {
-                to: &to,
-                channel: RpcChannel::Clock,
-                version: API_VERSIONS_TAGGED,
-                request,
-                timeout_ms: TIMEOUT_MS,
-            };
+            let rpc = Rpc::probe(&to, RpcChannel::Clock, request, TIMEOUT_MS);
             self.send_rpc(&rpc, move |shard, result| {
                 let response = result.map_or(Response::Failed, |response| {
                     Reading::from_fields(&response.unknown_tagged_fields, shard.context.now.at)

@@ -4,7 +4,7 @@
 use crate::conditions::{Probes, Reporter, Sampler, Supervisor, has_completed_maintenance};
 use crate::interface::condition::{Awaited, ConditionReport, Findings, MaintenanceRequest, Stall};
 use crate::interface::operation::{ControllerOp, Outcome, ShardOp};
-use crate::interface::rpc::{API_VERSIONS_TAGGED, ECHO_TAG, Rpc, RpcChannel, software_request};
+use crate::interface::rpc::{ECHO_TAG, Rpc, RpcChannel, software_request};
 use crate::interface::security::PeerListener;
 use crate::interface::{ConnId, Level, LogFields, Message};
 use crate::replicas::StallSamples;
@@ -74,8 +74,8 @@ impl Shard {
                 let then = Box::new(move |shard: &mut Shard, result: Result<_, _>| finish(shard, result.is_ok()));
                 self.peers.connect(&mut self.context, to, timeout_ms, then);
             } else {
-                let (channel, request) = (RpcChannel::Listeners, &padded_request());
-                let rpc = Rpc { to, channel, version: API_VERSIONS_TAGGED, request, timeout_ms };
+                let request = &padded_request();
+                let rpc = Rpc::probe(to, RpcChannel::Listeners, request, timeout_ms);
                 self.send_rpc(&rpc, move |shard, result| finish(shard, result.is_ok()));
             }
         }

@@ -3,7 +3,7 @@
 use crate::context::Context;
 use crate::interface::diagnostics::Diagnostics;
 use crate::interface::operation::{Outcome, ReplyTo};
-use crate::interface::rpc::{API_VERSIONS_TAGGED, Address, Rpc, RpcChannel, RpcError, software_request};
+use crate::interface::rpc::{Address, Rpc, RpcChannel, RpcError, software_request};
 use crate::interface::{Output, Ticket};
 use crate::shard::{Shard, shareable_settings};
 use bytes::Bytes;
@@ -80,9 +80,8 @@ impl Shard {
 
     /// An older node would close the connection at the request itself, and log it as an error.
     fn probe_for_diagnostics(&mut self, ticket: Ticket, address: Address) {
-        let request = &software_request(own_apis::request());
-        let (to, channel) = (&address.clone(), RpcChannel::Diagnostics);
-        let rpc = Rpc { to, channel, version: API_VERSIONS_TAGGED, request, timeout_ms: PROBE_TIMEOUT_MS };
+        let (to, request) = (&address.clone(), &software_request(own_apis::request()));
+        let rpc = Rpc::probe(to, RpcChannel::Diagnostics, request, PROBE_TIMEOUT_MS);
         self.send_rpc(&rpc, move |shard, result| match result {
             Ok(it) if own_apis::read(&it.unknown_tagged_fields).any(|(key, _)| key == ApiKey::DescribeDiagnostics) => {
                 shard.relay_diagnostics(ticket, &address);
