@@ -250,6 +250,10 @@ impl Context {
         self.log_about(self.about(partition), level, text);
     }
 
+    pub fn log_broker(&mut self, broker: NodeId, level: Level, text: String) {
+        self.log_about(LogFields { broker: Some(broker), ..LogFields::default() }, level, text);
+    }
+
     /// The log fields of a partition.
     pub fn about(&self, partition: TopicPartition) -> LogFields {
         let topic = self.image.topic(partition.topic).map(|topic| topic.name.clone());

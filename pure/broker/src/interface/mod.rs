@@ -276,10 +276,6 @@ impl LogFields {
     pub(crate) fn partition(topic: impl Into<Text>, partition: PartitionIndex) -> LogFields {
         LogFields { topic: Some(topic.into()), partition: Some(partition), ..LogFields::default() }
     }
-
-    pub(crate) fn broker(broker: NodeId) -> LogFields {
-        LogFields { broker: Some(broker), ..LogFields::default() }
-    }
 }
 
 /// The outputs of one input, in order.

@@ -11,8 +11,8 @@
 //! I/O, which can take seconds under heavy writes.
 
 use crate::context::Context;
+use crate::interface::Level;
 use crate::interface::rpc::{Address, Rpc, RpcChannel, RpcError};
-use crate::interface::{Level, LogFields};
 use crate::membership::{Event, Membership};
 use metadata::condition::{Condition, Policy};
 use metadata::upgrade;
@@ -99,7 +99,7 @@ impl Membership {
             && self.zookeeper_log().is_some_and(|zookeeper_log| zookeeper_log.depose(holder))
         {
             let text = format!("the active controller, node {holder}, is unreachable; forcing an election: {reason}");
-            context.log_about(LogFields::broker(holder), Level::Warn, text);
+            context.log_broker(holder, Level::Warn, text);
             self.drive_quorum(context);
         }
     }
@@ -160,11 +160,8 @@ impl Membership {
             let Err(error) = result else { return };
             let last_heartbeat = membership.active().and_then(|active| active.last_heartbeat.get(&broker).copied());
             if last_heartbeat.is_none_or(|last_heartbeat| last_heartbeat <= since) {
-                context.log_about(
-                    LogFields::broker(broker),
-                    Level::Warn,
-                    format!("fencing broker {broker}, which is unreachable: {error}"),
-                );
+                let text = format!("fencing broker {broker}, which is unreachable: {error}");
+                context.log_broker(broker, Level::Warn, text);
                 membership.fence(context, broker, epoch);
             }
         });

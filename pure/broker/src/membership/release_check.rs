@@ -13,7 +13,7 @@
 use crate::context::Context;
 use crate::interface::operation::{ControllerOp, Outcome, ReplyTo};
 use crate::interface::rpc::{Address, Rpc, RpcChannel, software_request};
-use crate::interface::{Level, LogFields, Output};
+use crate::interface::{Level, Output};
 use crate::membership::Membership;
 use crate::probe;
 use metadata::controller::{LastStop, Reply};
@@ -68,7 +68,7 @@ impl ReleaseCheck {
         };
         if self.logged_at.get(&node).is_none_or(|at| context.now.at.ms_since(*at) >= LOG_INTERVAL_MS) {
             self.logged_at.insert(node, context.now.at);
-            context.log_about(LogFields::broker(node), Level::Error, refused.message.clone());
+            context.log_broker(node, Level::Error, refused.message.clone());
         }
     }
 }

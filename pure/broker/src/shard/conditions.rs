@@ -6,7 +6,7 @@ use crate::interface::condition::{Awaited, ConditionReport, Findings, Maintenanc
 use crate::interface::operation::{ControllerOp, Outcome, ShardOp};
 use crate::interface::rpc::{ECHO_TAG, Rpc, RpcChannel, software_request};
 use crate::interface::security::PeerListener;
-use crate::interface::{ConnId, Level, LogFields, Message};
+use crate::interface::{ConnId, Level, Message};
 use crate::replicas::StallSamples;
 use crate::shard::Shard;
 use crate::shard::requests::Step;
@@ -231,14 +231,10 @@ impl Shard {
             }
             Some(cause) => {
                 let text = format!("demoting broker {broker}, because {}", cause.explanation());
-                context.log_about(LogFields::broker(broker), Level::Warn, text);
+                context.log_broker(broker, Level::Warn, text);
             }
             None if was_demoted => {
-                context.log_about(
-                    LogFields::broker(broker),
-                    Level::Info,
-                    format!("broker {broker} is no longer demoted"),
-                );
+                context.log_broker(broker, Level::Info, format!("broker {broker} is no longer demoted"));
             }
             None => {}
         }
@@ -276,7 +272,7 @@ impl Shard {
                 } else {
                     continue;
                 };
-            self.context.log_about(LogFields::broker(node), level, format!("the maintenance of node {node} {outcome}"));
+            self.context.log_broker(node, level, format!("the maintenance of node {node} {outcome}"));
             self.membership.decide(&mut self.context, &Command::EndMaintenance { node });
         }
     }

@@ -1,8 +1,8 @@
 //! The active controller's timers: fencing on session expiry, preferred leader election and delegation token expiry.
 
 use crate::context::{Context, Deadline};
+use crate::interface::Level;
 use crate::interface::backup::BackupStatus;
-use crate::interface::{Level, LogFields};
 use crate::membership::Membership;
 use metadata::backup_history::{BackupId, Claim};
 use metadata::controller::{Command, Reply};
@@ -49,11 +49,8 @@ impl Membership {
             None => Vec::new(),
         };
         for (broker, epoch) in expired {
-            context.log_about(
-                LogFields::broker(broker),
-                Level::Warn,
-                format!("fencing broker {broker}: no heartbeat within broker.session.timeout.ms"),
-            );
+            let text = format!("fencing broker {broker}: no heartbeat within broker.session.timeout.ms");
+            context.log_broker(broker, Level::Warn, text);
             self.fence(context, broker, epoch);
         }
         self.schedule_sessions(context);

@@ -26,7 +26,7 @@ impl Replication {
     ) {
         if let Err(error) = &result {
             let message = format!("failed to fetch from broker {leader}: {error}");
-            context.log_about(LogFields::broker(leader), Level::Debug, message);
+            context.log_broker(leader, Level::Debug, message);
         }
         if channel == RpcChannel::Copy {
             return self.on_copy_response(context, replicas, leader, result);
