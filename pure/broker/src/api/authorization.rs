@@ -3,6 +3,7 @@
 //! Authorization comes before any other validation, so that a response reveals nothing the principal may not see.
 
 use super::{Request, Shard, ShardOp, Step};
+use crate::coordinators::Groups;
 use crate::interface::audit::{AuditAction, AuditEvent};
 use crate::requests::authorizer::{Action, Requester};
 use ::metadata::acl::{CLUSTER, Operation, ResourceType};
@@ -324,6 +325,12 @@ impl Request {
             None => shard.connections.peer(self.slot.connection).map(|peer| peer.requester.clone()),
         };
         requester.unwrap_or_default()
+    }
+
+    /// A member's command for the coordinator of its group, which requires Read on the group.
+    pub fn member_op(&self, shard: &Shard, group: &Text, command: coordinator::group::Command) -> ShardOp {
+        let allowed = Caller::of(shard, self).may(shard, Read, Group, group);
+        Groups::shard_op(&shard.context, group, command).where_allowed(allowed)
     }
 }
 

@@ -2,10 +2,7 @@
 //!
 //! 3 has static members (KIP-345), 4 is flexible.
 
-use super::authorization::Caller;
 use super::{Outcome, Request, Shard, Step};
-use crate::coordinators::Groups;
-use ::metadata::acl::{Operation, ResourceType};
 use coordinator::group::command::{Command, Generation, Heartbeat, Reply};
 use types::{ErrorCode, Text};
 use wire::{HeartbeatRequest, HeartbeatResponse};
@@ -17,9 +14,7 @@ pub(crate) fn start(shard: &mut Shard, request: Request, body: HeartbeatRequest)
         member: body.member_id.detached(),
         instance: body.group_instance_id.as_ref().map(Text::detached),
     };
-    let allowed = Caller::of(shard, &request).may(shard, Operation::Read, ResourceType::Group, &body.group_id);
-    let shard_op =
-        Groups::shard_op(&shard.context, &body.group_id, Command::Heartbeat(heartbeat)).where_allowed(allowed);
+    let shard_op = request.member_op(shard, &body.group_id, Command::Heartbeat(heartbeat));
     let has_group_id = !body.group_id.is_empty();
     Step::one(shard_op, move |shard, outcome| {
         let error_code = match outcome {

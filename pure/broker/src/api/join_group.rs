@@ -3,10 +3,7 @@
 //! 1 has a rebalance time-out, 4 gives new members an id first (KIP-394), 5 has static members (KIP-345), 6 is flexible,
 //! 7 returns the protocol type (KIP-559), 8 a reason (KIP-800), 9 lets a leader skip the assignment (KIP-814).
 
-use super::authorization::Caller;
 use super::{Outcome, Request, Shard, Step};
-use crate::coordinators::Groups;
-use ::metadata::acl::{Operation, ResourceType};
 use coordinator::group::command::{Command, Join, JoinReply, Reply};
 use types::Text;
 use wire::join_group_response::JoinGroupResponseMember;
@@ -33,8 +30,7 @@ pub(crate) fn start(shard: &mut Shard, request: Request, body: JoinGroupRequest)
         requires_known_member: request.version >= 4,
         can_skip_assignment: request.version >= 9,
     };
-    let allowed = Caller::of(shard, &request).may(shard, Operation::Read, ResourceType::Group, &body.group_id);
-    let shard_op = Groups::shard_op(&shard.context, &body.group_id, Command::Join(join)).where_allowed(allowed);
+    let shard_op = request.member_op(shard, &body.group_id, Command::Join(join));
     Step::one(shard_op, move |shard, outcome| {
         let reply = match outcome {
             Outcome::Group(Reply::Join(reply)) => reply,

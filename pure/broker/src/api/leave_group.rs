@@ -2,10 +2,7 @@
 //!
 //! 3 takes several members, by instance id too (KIP-345), 4 is flexible, 5 has a reason (KIP-800).
 
-use super::authorization::Caller;
 use super::{Outcome, Request, Shard, Step};
-use crate::coordinators::Groups;
-use ::metadata::acl::{Operation, ResourceType};
 use coordinator::group::command::{Command, Leave, LeaveReply, LeavingMember, LeftMember, Reply};
 use types::Text;
 use wire::leave_group_response::MemberResponse;
@@ -23,8 +20,7 @@ pub(crate) fn start(shard: &mut Shard, request: Request, body: LeaveGroupRequest
         vec![LeavingMember { member: body.member_id.detached(), instance: None, reason: None }]
     };
     let leave = Leave { group: body.group_id.detached(), members };
-    let allowed = Caller::of(shard, &request).may(shard, Operation::Read, ResourceType::Group, &body.group_id);
-    let shard_op = Groups::shard_op(&shard.context, &body.group_id, Command::Leave(leave)).where_allowed(allowed);
+    let shard_op = request.member_op(shard, &body.group_id, Command::Leave(leave));
     Step::one(shard_op, move |shard, outcome| {
         let reply = match outcome {
             Outcome::Group(Reply::Leave(reply)) => reply,

@@ -2,10 +2,7 @@
 //!
 //! 3 has static members (KIP-345), 4 is flexible, 5 checks the protocol (KIP-559).
 
-use super::authorization::Caller;
 use super::{Outcome, Request, Shard, Step};
-use crate::coordinators::Groups;
-use ::metadata::acl::{Operation, ResourceType};
 use coordinator::group::command::{Command, Generation, Reply, Sync, SyncReply};
 use types::{ErrorCode, Text};
 use wire::{SyncGroupRequest, SyncGroupResponse};
@@ -28,8 +25,7 @@ pub(crate) fn start(shard: &mut Shard, request: Request, body: SyncGroupRequest)
             .map(|entry| (entry.member_id.detached(), bytes::Bytes::copy_from_slice(&entry.assignment)))
             .collect(),
     };
-    let allowed = Caller::of(shard, &request).may(shard, Operation::Read, ResourceType::Group, &body.group_id);
-    let shard_op = Groups::shard_op(&shard.context, &body.group_id, Command::Sync(sync)).where_allowed(allowed);
+    let shard_op = request.member_op(shard, &body.group_id, Command::Sync(sync));
     Step::one(shard_op, move |shard, outcome| {
         let mut reply = match outcome {
             Outcome::Group(Reply::Sync(reply)) => reply,
