@@ -97,10 +97,7 @@ pub(crate) fn start_create(shard: &mut Shard, request: Request, body: CreateAcls
             Outcome::Controller(Reply::CreateAcls(results)) => results.into_iter(),
             other => vec![Err(other.into_refused()); checked.len()].into_iter(),
         };
-        let result = |checked: Result<Acl, Refused>| match checked {
-            Ok(_) => results.next().unwrap_or(Ok(())),
-            Err(refused) => Err(refused),
-        };
+        let result = |checked: Result<Acl, Refused>| checked.and_then(|_| results.next().unwrap_or(Ok(())));
         let results = checked.into_iter().map(result).collect();
         created(shard, &request, results)
     })

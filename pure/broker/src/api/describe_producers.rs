@@ -11,10 +11,10 @@ use wire::{DescribeProducersRequest, DescribeProducersResponse};
 pub(crate) fn start(shard: &mut Shard, request: Request, body: DescribeProducersRequest) -> Step {
     let topics = body.topics.into_iter().map(|topic| (topic.name, topic.partition_indexes)).collect();
     let caller = Caller::of(shard, &request);
-    let shard_op = |topic: &Text, index: &i32| {
-        let may = caller.may(shard, Operation::Read, ResourceType::Topic, topic);
-        let resolved = may.and_then(|()| shard.resolve(Uuid::ZERO, topic, PartitionIndex(*index)));
-        ShardOp::of_partition(resolved, PartitionOp::Producers)
+    let shard_op = |topic: &Text, index: &i32| -> Result<ShardOp, ErrorCode> {
+        caller.may(shard, Operation::Read, ResourceType::Topic, topic)?;
+        let partition = shard.resolve(Uuid::ZERO, topic, PartitionIndex(*index))?;
+        Ok(ShardOp::Partition { partition, op: PartitionOp::Producers })
     };
     of_each(request, topics, shard_op, partition_result, |topics| {
         let topic = |(name, partitions)| TopicResponse { name, partitions, ..Default::default() };

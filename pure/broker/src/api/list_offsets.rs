@@ -28,33 +28,20 @@ pub(crate) fn start(shard: &mut Shard, request: Request, body: ListOffsetsReques
     let caller = Caller::of(shard, &request);
     let wait_ms = u64::try_from(body.timeout_ms).unwrap_or(0).min(UPLOAD_WAIT_MAX_MS);
     let uploads = body.unknown_tagged_fields.iter().any(|(tag, _)| *tag == UPLOAD_TAG);
-    let shard_op = |topic: &Text, part: &ListOffsetsPartition| {
-        if uploads {
-            let allowed = caller.may_on_cluster(shard, Operation::ClusterAction);
-            let resolved =
-                allowed.and_then(|()| shard.resolve(Uuid::ZERO, topic, PartitionIndex(part.partition_index)));
-            return ShardOp::of_partition(
-                resolved,
-                PartitionOp::Upload { end: None, until: shard.context.now.at.plus_ms(wait_ms) },
-            );
-        }
-        if let Err(code) = caller.may(shard, Operation::Describe, ResourceType::Topic, topic) {
-            return ShardOp::refused(code, String::new());
-        }
-        if repeated.contains(&(topic.clone(), part.partition_index)) {
-            return ShardOp::refused(ErrorCode::INVALID_REQUEST, String::new());
-        }
-        let current_leader_epoch = LeaderEpoch(part.current_leader_epoch);
-        let resolve = |spec| {
-            let partition = shard.resolve(Uuid::ZERO, topic, PartitionIndex(part.partition_index))?;
-            Ok((partition, spec))
-        };
-        match query(part.timestamp, version).and_then(resolve) {
-            Ok((partition, spec)) => {
-                ShardOp::Partition { partition, op: PartitionOp::ListOffset { spec, isolation, current_leader_epoch } }
+    let shard_op = |topic: &Text, part: &ListOffsetsPartition| -> Result<ShardOp, ErrorCode> {
+        let op = if uploads {
+            caller.may_on_cluster(shard, Operation::ClusterAction)?;
+            PartitionOp::Upload { end: None, until: shard.context.now.at.plus_ms(wait_ms) }
+        } else {
+            caller.may(shard, Operation::Describe, ResourceType::Topic, topic)?;
+            if repeated.contains(&(topic.clone(), part.partition_index)) {
+                return Err(ErrorCode::INVALID_REQUEST);
             }
-            Err(code) => ShardOp::refused(code, String::new()),
-        }
+            let current_leader_epoch = LeaderEpoch(part.current_leader_epoch);
+            PartitionOp::ListOffset { spec: query(part.timestamp, version)?, isolation, current_leader_epoch }
+        };
+        let partition = shard.resolve(Uuid::ZERO, topic, PartitionIndex(part.partition_index))?;
+        Ok(ShardOp::Partition { partition, op })
     };
     let partition_result = if version < 5 { partition_result_before_v5 } else { partition_result };
     of_each(request, topics, shard_op, partition_result, |topics| {

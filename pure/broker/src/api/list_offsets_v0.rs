@@ -17,15 +17,12 @@ pub(crate) fn start(shard: &mut Shard, request: Request, body: LegacyListOffsets
     let caller = Caller::of(shard, &request);
     let partitions: usize = body.topics.iter().map(|topic| topic.partitions.len()).sum();
     let share = OFFSETS_MAX.div_ceil(partitions.max(1));
-    let resolve = |topic: &Text, part: &LegacyPartition| -> Result<ShardOp, ErrorCode> {
+    let shard_op = |topic: &Text, part: &LegacyPartition| -> Result<ShardOp, ErrorCode> {
         caller.may(shard, Operation::Describe, ResourceType::Topic, topic)?;
         let spec = list_offsets::query(part.timestamp, 0)?;
         let partition = shard.resolve(Uuid::ZERO, topic, PartitionIndex(part.partition_index))?;
         let count_max = usize::try_from(part.max_num_offsets).map_err(|_| ErrorCode::INVALID_REQUEST)?.min(share);
         Ok(ShardOp::Partition { partition, op: PartitionOp::ListSegmentOffsets { spec, isolation, count_max } })
-    };
-    let shard_op = |topic: &Text, part: &LegacyPartition| {
-        resolve(topic, part).unwrap_or_else(|code| ShardOp::refused(code, String::new()))
     };
     let topics = body.topics.into_iter().map(|topic| (topic.name, topic.partitions)).collect();
     of_each(request, topics, shard_op, partition_result, |topics| LegacyListOffsetsResponse {

@@ -41,16 +41,12 @@ pub(crate) fn start(shard: &mut Shard, request: Request, body: MetadataRequest) 
     let names = missing.iter().map(Text::detached).collect();
     let create = ShardOp::Controller(Box::new(ControllerOp::AutoCreate(names)));
     Step::one(create, move |shard, outcome| {
-        let mut failed: Vec<(Text, ErrorCode)> = match outcome {
-            Outcome::Controller(Reply::CreateTopics(results)) => {
-                results.into_iter().filter_map(|(name, result)| Some((name, result.err()?.code))).collect()
-            }
-            other => {
-                let (code, _) = other.into_failure();
-                missing.iter().map(|name| (name.clone(), code)).collect()
-            }
+        let results = match outcome {
+            Outcome::Controller(Reply::CreateTopics(results)) => results,
+            other => other.refuse_all(missing),
         };
-        failed.extend(refused);
+        let failed = results.into_iter().filter_map(|(name, result)| Some((name, result.err()?.code)));
+        let failed: Vec<(Text, ErrorCode)> = failed.chain(refused).collect();
         let response = respond(shard, &request, &body, &failed);
         shard.close_if_stale(request.slot.connection, response)
     })

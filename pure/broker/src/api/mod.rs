@@ -411,11 +411,12 @@ fn open(slot: SlotId, frame: Bytes) -> Result<(Request, Reader), Refused> {
 fn of_each<P: Send + 'static, R: 'static, M: Body + 'static>(
     request: Request,
     topics: Vec<(Text, Vec<P>)>,
-    shard_op: impl Fn(&Text, &P) -> ShardOp,
+    shard_op: impl Fn(&Text, &P) -> Result<ShardOp, ErrorCode>,
     result: fn(P, Outcome) -> (ErrorCode, R),
     reply: fn(Vec<(Text, Vec<R>)>) -> M,
 ) -> Step {
-    let shard_ops = topics.iter().flat_map(|(name, parts)| parts.iter().map(|part| shard_op(name, part))).collect();
+    let attempts = topics.iter().flat_map(|(name, parts)| parts.iter().map(|part| shard_op(name, part)));
+    let shard_ops = attempts.map(|it| it.unwrap_or_else(|code| ShardOp::refused(code, String::new()))).collect();
     Step::all(shard_ops, move |shard, outcomes| {
         let mut outcomes = outcomes.into_iter();
         let mut one = |part| {

@@ -15,15 +15,14 @@ pub(crate) fn start(shard: &mut Shard, request: Request, body: OffsetForLeaderEp
     // Both replicas and consumers send this request.
     let caller = Caller::of(shard, &request);
     let is_node = caller.runs(shard, Operation::ClusterAction);
-    let shard_op = |topic: &Text, part: &OffsetForLeaderPartition| {
+    let shard_op = |topic: &Text, part: &OffsetForLeaderPartition| -> Result<ShardOp, ErrorCode> {
         let epoch = LeaderEpoch(part.leader_epoch);
         let current_leader_epoch = LeaderEpoch(part.current_leader_epoch);
-        let may = match is_node {
-            true => Ok(()),
-            false => caller.may(shard, Operation::Describe, ResourceType::Topic, topic),
-        };
-        let resolved = may.and_then(|()| shard.resolve(Uuid::ZERO, topic, PartitionIndex(part.partition)));
-        ShardOp::of_partition(resolved, PartitionOp::EpochEnd { epoch, current_leader_epoch })
+        if !is_node {
+            caller.may(shard, Operation::Describe, ResourceType::Topic, topic)?;
+        }
+        let partition = shard.resolve(Uuid::ZERO, topic, PartitionIndex(part.partition))?;
+        Ok(ShardOp::Partition { partition, op: PartitionOp::EpochEnd { epoch, current_leader_epoch } })
     };
     of_each(request, topics, shard_op, partition_result, |topics| {
         let topic = |(topic, partitions)| OffsetForLeaderTopicResult { topic, partitions, ..Default::default() };

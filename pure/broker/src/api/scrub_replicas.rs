@@ -15,9 +15,9 @@ pub(crate) fn start(shard: &mut Shard, request: Request, body: ScrubReplicasRequ
         from: Offset(body.start_offset.max(0)),
     };
     let topics = body.topics.into_iter().map(|topic| (topic.name.detached(), topic.partitions)).collect();
-    let shard_op = |name: &Text, index: &i32| {
-        let partition = shard.resolve(Uuid::ZERO, name, PartitionIndex(*index));
-        ShardOp::of_partition(partition, PartitionOp::Scrub(scrub)).where_allowed(allowed)
+    let shard_op = |name: &Text, index: &i32| -> Result<ShardOp, ErrorCode> {
+        let partition = allowed.and(shard.resolve(Uuid::ZERO, name, PartitionIndex(*index)))?;
+        Ok(ShardOp::Partition { partition, op: PartitionOp::Scrub(scrub) })
     };
     of_each(request, topics, shard_op, result, |topics| {
         let topic = |(name, partitions)| ScrubbedTopicResult { name, partitions, ..Default::default() };

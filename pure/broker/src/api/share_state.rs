@@ -121,10 +121,7 @@ fn start<M: Body + 'static>(
         for (index, op) in ops {
             let key =
                 Key { group: group.clone(), partition: TopicPartition { topic, partition: PartitionIndex(index) } };
-            shard_ops.push(match allowed {
-                Ok(()) => local_op(shard, Command { key, op }),
-                Err(code) => ShardOp::refused(code, String::new()),
-            });
+            shard_ops.push(local_op(shard, Command { key, op }).where_allowed(allowed));
         }
     }
     Step::all(shard_ops, move |shard, outcomes| {

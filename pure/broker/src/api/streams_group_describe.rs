@@ -4,7 +4,7 @@
 
 use super::authorization::Caller;
 use super::request_limits::refuse_repeats;
-use super::{Outcome, Request, Shard, ShardOp, Step};
+use super::{Outcome, Request, Shard, Step};
 use crate::coordinators::Groups;
 use ::metadata::GroupProtocol;
 use ::metadata::acl::{Operation, ResourceType};
@@ -32,14 +32,10 @@ pub(crate) fn start(shard: &mut Shard, request: Request, body: StreamsGroupDescr
     // Existing groups are described even while the protocol is disabled, because DescribeGroups does not show them.
     let disabled = shard.context.require_protocol(GroupProtocol::Streams).err().map(|error| error.code);
     let describe = |group: &Text| {
-        let allowed = caller.may(shard, Operation::Describe, ResourceType::Group, group);
-        match allowed {
-            Err(code) => ShardOp::refused(code, String::new()),
-            Ok(()) if group.is_empty() => ShardOp::refused(ErrorCode::INVALID_GROUP_ID, String::new()),
-            Ok(()) => {
-                Groups::shard_op(&shard.context, group, Command::Streams(streams::Command::Describe(group.detached())))
-            }
-        }
+        let valid = if group.is_empty() { Err(ErrorCode::INVALID_GROUP_ID) } else { Ok(()) };
+        let allowed = caller.may(shard, Operation::Describe, ResourceType::Group, group).and(valid);
+        let command = Command::Streams(streams::Command::Describe(group.detached()));
+        Groups::shard_op(&shard.context, group, command).where_allowed(allowed)
     };
     let shard_ops = body.group_ids.iter().map(describe).collect();
     Step::all(shard_ops, move |shard, outcomes| {
