@@ -90,9 +90,6 @@ fn topic_result(name: Text, result: Result<CreatedTopic, Refused>) -> CreatableT
             name,
             error_code: refused.code,
             error_message: Some(Text::from(refused.message)),
-            num_partitions: -1,
-            replication_factor: -1,
-            configs: Some(Vec::new()),
             ..Default::default()
         },
     }

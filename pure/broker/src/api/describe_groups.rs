@@ -36,14 +36,7 @@ pub(crate) fn start(shard: &mut Shard, request: Request, body: DescribeGroupsReq
                 other => {
                     let (error_code, message) = other.into_failure();
                     let error_message = Some(Text::from(message));
-                    let authorized_operations = i32::MIN;
-                    groups.push(DescribedGroup {
-                        error_code,
-                        error_message,
-                        group_id,
-                        authorized_operations,
-                        ..Default::default()
-                    });
+                    groups.push(DescribedGroup { error_code, error_message, group_id, ..Default::default() });
                 }
             }
         }
@@ -77,7 +70,6 @@ fn described_group(group: Described) -> DescribedGroup {
         protocol_type: group.protocol_type,
         protocol_data: group.protocol,
         members: group.members.into_iter().map(member).collect(),
-        authorized_operations: i32::MIN,
         ..Default::default()
     }
 }

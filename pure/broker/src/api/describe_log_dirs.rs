@@ -50,13 +50,8 @@ type Topics = BTreeMap<Text, Vec<DescribeLogDirsPartition>>;
 
 fn result(shard: &mut Shard, directory: usize, topics: Topics) -> DescribeLogDirsResult {
     let log_dir = shard.replicas.directories[directory].path.clone();
-    let offline = |log_dir| DescribeLogDirsResult {
-        error_code: ErrorCode::KAFKA_STORAGE_ERROR,
-        log_dir,
-        total_bytes: -1,
-        usable_bytes: -1,
-        ..Default::default()
-    };
+    let offline =
+        |log_dir| DescribeLogDirsResult { error_code: ErrorCode::KAFKA_STORAGE_ERROR, log_dir, ..Default::default() };
     if !shard.replicas.directories.is_online(directory) {
         return offline(log_dir);
     }

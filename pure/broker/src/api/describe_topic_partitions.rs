@@ -86,12 +86,7 @@ fn is_listed(topics: &[TopicRequest], name: &Text) -> bool {
 
 /// A topic with only an error code.
 fn refused(name: Text, error_code: ErrorCode) -> DescribeTopicPartitionsResponseTopic {
-    DescribeTopicPartitionsResponseTopic {
-        error_code,
-        name: Some(name),
-        topic_authorized_operations: i32::MIN,
-        ..Default::default()
-    }
+    DescribeTopicPartitionsResponseTopic { error_code, name: Some(name), ..Default::default() }
 }
 
 /// The cluster as one client sees it.

@@ -98,13 +98,8 @@ fn partition_result_before_v5(
 }
 
 fn partition_result(requested: ListOffsetsPartition, outcome: Outcome) -> (ErrorCode, ListOffsetsPartitionResponse) {
-    let mut response = ListOffsetsPartitionResponse {
-        partition_index: requested.partition_index,
-        timestamp: -1,
-        offset: -1,
-        leader_epoch: -1,
-        ..Default::default()
-    };
+    let mut response =
+        ListOffsetsPartitionResponse { partition_index: requested.partition_index, ..Default::default() };
     match outcome {
         Outcome::Listed(found) => {
             response.timestamp = found.timestamp.0;

@@ -129,13 +129,7 @@ fn one(
     let resolved_name = found.map(|topic| &topic.name).or(name);
     let may = resolved_name.map(|name| view.caller.may(shard, Operation::Describe, ResourceType::Topic, name));
     if let Some(Err(error_code)) = may {
-        return MetadataResponseTopic {
-            error_code,
-            name: name.cloned(),
-            topic_id: id,
-            topic_authorized_operations: i32::MIN,
-            ..Default::default()
-        };
+        return MetadataResponseTopic { error_code, name: name.cloned(), topic_id: id, ..Default::default() };
     }
     if let Some(topic) = found {
         return describe(shard, topic, view);
