@@ -7,7 +7,8 @@ use super::{Request, Shard, Step};
 use crate::interface::audit::{AuditAction, AuditEvent};
 use crate::interface::{ConnId, Frame};
 use crate::requests::sasl_authentication::{KnownUsers, SaslSession, Stage};
-use bytes::{BufMut, Bytes, BytesMut};
+use crate::requests::with_length;
+use bytes::Bytes;
 use sasl::{Authenticated, AuthenticationFailure, SaslMechanism, ServerExchange, ServerStep};
 use types::{ErrorCode, Text};
 use wire::{
@@ -106,12 +107,7 @@ pub(crate) fn on_raw_sasl(shard: &mut Shard, connection: ConnId, message: Bytes)
     match authenticate(shard, connection, &message) {
         Ok(None) => after(shard, POLL_MS, move |shard| on_raw_sasl(shard, connection, message)),
         // Even an empty token is sent, because the client waits for it.
-        Ok(Some((token, _))) => {
-            let mut frame = BytesMut::with_capacity(wire::LENGTH_BYTES + token.len());
-            frame.put_u32(u32::try_from(token.len()).expect("responses are small"));
-            frame.put_slice(&token);
-            Step::Reply(Frame::of(frame.freeze()))
-        }
+        Ok(Some((token, _))) => Step::Reply(Frame::of(with_length(&token))),
         // Raw SASL has no way to return an error message.
         Err(AuthenticationFailure { why, .. }) => refuse(shard, Step::Silent, why),
     }

@@ -80,3 +80,9 @@ pub(crate) enum Refused {
 
 /// Decodes a request header and leaves the reader at the body.
 pub(crate) type ReadHeader = fn(SlotId, Bytes) -> Result<(Request, Reader), Refused>;
+
+/// Makes a frame of a message by prefixing its length.
+pub(crate) fn with_length(message: &[u8]) -> Bytes {
+    let length = i32::try_from(message.len()).expect("a frame's length is an i32");
+    [&length.to_be_bytes()[..], message].concat().into()
+}

@@ -2,11 +2,11 @@
 
 use crate::interface::Frame;
 use crate::interface::rpc::{Rpc, RpcChannel, RpcError};
-use crate::requests::SlotId;
 use crate::requests::connections::RetainedRequest;
 use crate::requests::forwarding::{CONTROLLER_WAIT_MS, Forwarding, Remainder, Route, required_by};
+use crate::requests::{SlotId, with_length};
 use crate::shard::Shard;
-use bytes::{BufMut, Bytes, BytesMut};
+use bytes::Bytes;
 use types::ErrorCode;
 use wire::{ApiKey, EnvelopeRequest, EnvelopeResponse};
 
@@ -126,11 +126,4 @@ impl Shard {
             None => self.drop_connection(forwarding.slot.connection, Some("malformed request".to_owned())),
         }
     }
-}
-
-fn with_length(data: &[u8]) -> Bytes {
-    let mut frame = BytesMut::with_capacity(4 + data.len());
-    frame.put_i32(i32::try_from(data.len()).expect("a frame's length is an i32"));
-    frame.extend_from_slice(data);
-    frame.freeze()
 }
