@@ -116,7 +116,7 @@ impl Membership {
             return;
         }
         if lifecycle.leaving_until.is_some_and(|until| until <= context.now.at) {
-            return self.leave_now();
+            return self.events.push_back(Event::Leave);
         }
         self.staleness.note_heartbeat_due(context.now.at);
         if self.active_controller.is_none() {
@@ -233,7 +233,7 @@ impl Membership {
         lifecycle.fenced = reply.is_fenced;
         let leaving = lifecycle.leaving_until.is_some();
         if leaving && reply.should_shut_down {
-            return self.leave_now();
+            return self.events.push_back(Event::Leave);
         }
         types::mark!("heartbeat-repeated-after-change", lifecycle.again && !leaving && !reply.is_fenced);
         let is_urgent =
@@ -256,11 +256,6 @@ impl Membership {
         if let Some(lifecycle) = &mut self.lifecycle {
             lifecycle.failures = failures;
         }
-    }
-
-    /// Sends a heartbeat at once, so that the leaderships in a failed directory move without delay.
-    pub(crate) fn report_failures(&mut self, context: &mut Context) {
-        self.tick_lifecycle_in(context, 0);
     }
 
     pub(crate) fn tick_lifecycle_in(&mut self, context: &mut Context, ms: u64) {
@@ -291,12 +286,8 @@ impl Membership {
                 {
                     controller_host.stop_single_voter(context.now, epoch, &mut context.rng);
                 }
-                self.leave_now();
+                self.events.push_back(Event::Leave);
             }
         }
-    }
-
-    fn leave_now(&mut self) {
-        self.events.push_back(Event::Leave);
     }
 }

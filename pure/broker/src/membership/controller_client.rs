@@ -131,9 +131,7 @@ impl Membership {
                 self.call_controller(context, RpcChannel::Reports, 1, &describe_request(), to, described_quorum);
             }
             ControllerOp::AlterPartition(proposals) => {
-                let image = context.image.clone();
-                if let Command::AlterPartition { broker, epoch, partitions } =
-                    self.alter_partition(context, &image, proposals)
+                if let Command::AlterPartition { broker, epoch, partitions } = Self::alter_partition(context, proposals)
                 {
                     self.send_alter_partition(context, broker, epoch, &partitions, to);
                 }
@@ -151,12 +149,7 @@ impl Membership {
         Pending
     }
 
-    pub(super) fn alter_partition(
-        &self,
-        context: &Context,
-        image: &Image,
-        proposals: Vec<(TopicPartition, IsrProposal)>,
-    ) -> Command {
+    pub(super) fn alter_partition(context: &Context, proposals: Vec<(TopicPartition, IsrProposal)>) -> Command {
         let change = |(partition, proposal): (TopicPartition, IsrProposal)| IsrChange {
             partition,
             leader_epoch: proposal.leader_epoch,
@@ -166,7 +159,7 @@ impl Membership {
         };
         Command::AlterPartition {
             broker: context.node.id,
-            epoch: image.broker(context.node.id).map_or(-1, |broker| broker.epoch),
+            epoch: context.image.broker(context.node.id).map_or(-1, |broker| broker.epoch),
             partitions: proposals.into_iter().map(change).collect(),
         }
     }

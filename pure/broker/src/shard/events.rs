@@ -55,7 +55,8 @@ impl Shard {
                 replicas::Event::DirectoryFailed(directory) => {
                     self.checkpoints.directory_failed(&mut self.context, directory);
                     self.membership.note_failures(self.replicas.directories.failed_ids());
-                    self.membership.report_failures(&mut self.context);
+                    // A heartbeat at once, so that the leaderships in the directory move without delay.
+                    self.membership.tick_lifecycle_in(&mut self.context, 0);
                 }
             }
         }

@@ -57,7 +57,7 @@ impl Membership {
         {
             return Ready(Outcome::refused(refused.code, refused.message));
         }
-        let (now, image) = (context.now, context.image.clone());
+        let now = context.now;
         let Some(active) = &mut controller_host.active else {
             return self.send_to_controller(context, shard_op, to);
         };
@@ -104,7 +104,7 @@ impl Membership {
                 let broker = Broker { epoch: controller_host.store.log_end_offset().0, ..broker };
                 Command::RegisterBroker(Box::new(Registration { broker, last_stop, replaces_living }))
             }
-            ControllerOp::AlterPartition(proposals) => self.alter_partition(context, &image, proposals),
+            ControllerOp::AlterPartition(proposals) => Self::alter_partition(context, proposals),
             ControllerOp::ReportUploads(_) | ControllerOp::ReportCondition(_) => return Ready(Outcome::Changed),
             ControllerOp::AlterMaintenance(_) => unreachable!("the active controller's shard makes a command of it"),
             // The shard gives it to the balancer, once that runs.

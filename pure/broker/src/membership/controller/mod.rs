@@ -125,11 +125,6 @@ impl ControllerHost {
         &self.image
     }
 
-    /// The epoch in which this node is the active controller, if it is.
-    pub fn active_epoch(&self) -> Option<LeaderEpoch> {
-        self.active.as_ref().map(|active| active.epoch)
-    }
-
     /// The offset after the last applied record.
     pub fn applied(&self) -> Offset {
         self.applied

@@ -75,7 +75,7 @@ impl Membership {
 
     /// The epoch in which this node is the active controller, if it is.
     pub(crate) fn active_epoch(&self) -> Option<types::LeaderEpoch> {
-        self.controller_host.as_ref()?.active_epoch()
+        self.active().map(|active| active.epoch)
     }
 
     /// Fences a dead broker, which removes it from its leaderships and ISRs.
