@@ -43,8 +43,8 @@ pub(crate) fn start(shard: &mut Shard, request: Request, body: ListOffsetsReques
         let partition = shard.resolve(Uuid::ZERO, topic, PartitionIndex(part.partition_index))?;
         Ok(ShardOp::Partition { partition, op })
     };
-    let partition_result = if version < 5 { partition_result_before_v5 } else { partition_result };
-    of_each(request, topics, shard_op, partition_result, |topics| {
+    let result = move |part: ListOffsetsPartition, outcome| partition_result(version, part.partition_index, outcome);
+    of_each(request, topics, shard_op, result, |topics| {
         let topic = |(name, partitions)| ListOffsetsTopicResponse { name, partitions, ..Default::default() };
         ListOffsetsResponse { topics: topics.into_iter().map(topic).collect(), ..Default::default() }
     })
@@ -88,24 +88,15 @@ pub(super) fn error_before_v5(code: ErrorCode) -> ErrorCode {
     if code == ErrorCode::OFFSET_NOT_AVAILABLE { ErrorCode::LEADER_NOT_AVAILABLE } else { code }
 }
 
-fn partition_result_before_v5(
-    requested: ListOffsetsPartition,
-    outcome: Outcome,
-) -> (ErrorCode, ListOffsetsPartitionResponse) {
-    let (code, mut response) = partition_result(requested, outcome);
-    response.error_code = error_before_v5(code);
-    (response.error_code, response)
-}
-
-fn partition_result(requested: ListOffsetsPartition, outcome: Outcome) -> (ErrorCode, ListOffsetsPartitionResponse) {
-    let mut response =
-        ListOffsetsPartitionResponse { partition_index: requested.partition_index, ..Default::default() };
+fn partition_result(version: i16, partition_index: i32, outcome: Outcome) -> (ErrorCode, ListOffsetsPartitionResponse) {
+    let mut response = ListOffsetsPartitionResponse { partition_index, ..Default::default() };
     match outcome {
         Outcome::Listed(found) => {
             response.timestamp = found.timestamp.0;
             response.offset = found.offset.0;
             response.leader_epoch = found.leader_epoch.0;
         }
+        other if version < 5 => response.error_code = error_before_v5(other.into_failure().0),
         other => response.error_code = other.into_failure().0,
     }
     (response.error_code, response)

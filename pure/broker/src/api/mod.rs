@@ -412,7 +412,7 @@ fn of_each<P: Send + 'static, R: 'static, M: Body + 'static>(
     request: Request,
     topics: Vec<(Text, Vec<P>)>,
     shard_op: impl Fn(&Text, &P) -> Result<ShardOp, ErrorCode>,
-    result: fn(P, Outcome) -> (ErrorCode, R),
+    result: impl Fn(P, Outcome) -> (ErrorCode, R) + Send + 'static,
     reply: fn(Vec<(Text, Vec<R>)>) -> M,
 ) -> Step {
     let attempts = topics.iter().flat_map(|(name, parts)| parts.iter().map(|part| shard_op(name, part)));
