@@ -98,5 +98,5 @@ pub(crate) fn outdated_kafka(evidence: &str) -> String {
 }
 
 fn decode<C: Call>(response: Bytes, version: i16) -> Result<C::Response, String> {
-    decode_response::<C>(Ok(response), version).map_err(|error| error.to_string())
+    decode_response::<C>(response, version).map_err(|error| error.to_string())
 }

@@ -244,12 +244,12 @@ impl EncodedRpc {
 
 /// Decodes the result of an RPC of type `C`, in the version that was negotiated.
 pub(crate) fn decode_result<C: Call>(result: RpcResult) -> Result<C::Response, RpcError> {
-    result.and_then(|RawResponse { frame, version }| decode_response::<C>(Ok(frame), version))
+    result.and_then(|RawResponse { frame, version }| decode_response::<C>(frame, version))
 }
 
 /// Decodes the response to a request of type `C`.
-pub(crate) fn decode_response<C: Call>(result: Result<Bytes, RpcError>, version: i16) -> Result<C::Response, RpcError> {
-    let mut reader = Reader::new(result?);
+pub(crate) fn decode_response<C: Call>(frame: Bytes, version: i16) -> Result<C::Response, RpcError> {
+    let mut reader = Reader::new(frame);
     let header = ResponseHeader::decode(&mut reader, C::KEY.response_header_version(version));
     let response = header.and_then(|_| C::decode_response(&mut reader, version));
     response.map_err(|error| RpcError::Malformed(error.to_string()))

@@ -81,5 +81,5 @@ fn encoded(sender: &Text, version: i16, request: &dyn Body) -> Bytes {
 }
 
 fn read<C: Call>(frame: Bytes, version: i16) -> Result<C::Response, String> {
-    decode_response::<C>(Ok(frame), version).map_err(|error: RpcError| error.to_string())
+    decode_response::<C>(frame, version).map_err(|error: RpcError| error.to_string())
 }

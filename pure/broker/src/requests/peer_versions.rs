@@ -18,7 +18,7 @@ impl PeerVersions {
     }
 
     pub fn decode(frame: Bytes) -> Result<PeerVersions, String> {
-        let response = decode_response::<ApiVersionsRequest>(Ok(frame), VERSION).map_err(|error| error.to_string())?;
+        let response = decode_response::<ApiVersionsRequest>(frame, VERSION).map_err(|error| error.to_string())?;
         if !response.error_code.is_ok() {
             return Err(format!("ApiVersions failed with {}", response.error_code));
         }

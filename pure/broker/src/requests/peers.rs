@@ -318,14 +318,10 @@ impl<S> Peers<S> {
             context.out.push(Output::Hangup { link: id });
         }
         let (now, to) = (context.now.at, link.to);
-        let error = |in_flight: &InFlight<S>| match in_flight.until <= now {
+        let error = |until: Instant| match until <= now {
             true => RpcError::TimedOut,
             false => RpcError::Closed(format!("{to}: {reason}")),
         };
-        link.in_flight
-            .into_iter()
-            .map(|in_flight| (Err(error(&in_flight)), in_flight.then))
-            .map(|(error, then)| (then, error))
-            .collect()
+        link.in_flight.into_iter().map(|InFlight { then, until, .. }| (then, Err(error(until)))).collect()
     }
 }

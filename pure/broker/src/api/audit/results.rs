@@ -91,7 +91,7 @@ pub(super) fn describe(request: &Request, frame: &Bytes) -> Vec<Fields> {
 fn decode(request: &Request, frame: &Bytes) -> Option<Response> {
     let mut message = frame.slice(wire::LENGTH_BYTES..);
     if let Some(envelope) = &request.envelope {
-        message = decode_response::<EnvelopeRequest>(Ok(message), envelope.version).ok()?.response_data?;
+        message = decode_response::<EnvelopeRequest>(message, envelope.version).ok()?.response_data?;
     }
     let mut reader = Reader::new(message);
     ResponseHeader::decode(&mut reader, request.key.response_header_version(request.version)).ok()?;
