@@ -1,7 +1,7 @@
 //! Replaces the image with a snapshot's.
 //!
-//! A job builds the image, so that the node keeps voting, fetching and sending heartbeats. The quorum's outputs that need the new image
-//! wait for it.
+//! A job builds the image, so that the node keeps voting, fetching and sending heartbeats. The quorum's outputs
+//! that need the new image wait for it: the later records, and the node's activation as controller.
 
 use crate::context::Context;
 use crate::interface::job::{Job, JobFor};

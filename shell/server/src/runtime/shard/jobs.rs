@@ -1,6 +1,9 @@
 //! Runs a shard's jobs on blocking threads. Each log directory has its own limits, so that a slow disk cannot occupy the
 //! threads of another, and compaction cannot occupy those of syncs and reads. Jobs that lease memory, and those with a low priority,
 //! have the same threads for all shards.
+//!
+//! For each directory, a shard has up to four threads for syncs and cold reads, and two for compaction and other long
+//! work. Checkpoints have a low priority, and one thread for each directory.
 
 use super::job_queue::JobQueue;
 use crate::platform;
