@@ -5,7 +5,7 @@ use crate::interface::strays::{LogEnd, ReadEnd};
 use log::repair::{Salvage, Salvaged, Scrub, Scrubbed, Step, Stepped, Wanted};
 use log::{DynDisk, Error};
 use types::memory::Pool;
-use types::{NodeId, Offset, TopicPartition};
+use types::{LeaderEpoch, NodeId, Offset, TopicPartition};
 
 /// The records that one step of a repair gets from another replica or from the bucket.
 const SALVAGED_BYTES: usize = 4 << 20;
@@ -14,7 +14,8 @@ const SALVAGED_BYTES: usize = 4 << 20;
 pub enum RepairJob {
     Scrub(Scrub),
     ScrubMetadata(quorum::Scrub),
-    Step(Step),
+    /// With the current leader epoch of its partition.
+    Step(Step, LeaderEpoch),
     /// Reads records for another broker.
     Salvage(Salvage),
     Download(remote::Salvage),
@@ -35,7 +36,7 @@ impl RepairJob {
         match self {
             RepairJob::Scrub(job) => RepairDone::Scrubbed(job.run()),
             RepairJob::ScrubMetadata(job) => RepairDone::MetadataScrubbed(job.run()),
-            RepairJob::Step(job) => RepairDone::Stepped(job.run()),
+            RepairJob::Step(job, epoch) => RepairDone::Stepped(job.run_in(Some(epoch))),
             RepairJob::Salvage(job) => RepairDone::Salvaged(job.run()),
             RepairJob::Download(job) => RepairDone::Downloaded(job.run()),
             RepairJob::ReadEnd(job) => RepairDone::EndRead(job.run()),
@@ -46,7 +47,7 @@ impl RepairJob {
         match self {
             RepairJob::Scrub(job) => Some(&job.disk),
             RepairJob::ScrubMetadata(job) => Some(job.disk()),
-            RepairJob::Step(job) => Some(&job.recovery.disk),
+            RepairJob::Step(job, _) => Some(&job.recovery.disk),
             RepairJob::Salvage(job) => Some(&job.disk),
             RepairJob::ReadEnd(job) => Some(&job.disk),
             RepairJob::Download(_) => None,
@@ -56,7 +57,7 @@ impl RepairJob {
     pub(crate) fn memory(&self) -> (Pool, usize) {
         match self {
             RepairJob::Scrub(_) | RepairJob::ScrubMetadata(_) | RepairJob::ReadEnd(_) => (Pool::Storage, SCAN_BYTES),
-            RepairJob::Step(_) | RepairJob::Salvage(_) => (Pool::Storage, SCAN_BYTES + SALVAGED_BYTES),
+            RepairJob::Step(..) | RepairJob::Salvage(_) => (Pool::Storage, SCAN_BYTES + SALVAGED_BYTES),
             // It holds the chunk, and a copy of the wanted batches.
             RepairJob::Download(_) => (Pool::Bucket, 2 * SALVAGED_BYTES),
         }
@@ -64,7 +65,7 @@ impl RepairJob {
 
     pub(crate) fn class(&self) -> JobClass {
         match self {
-            RepairJob::Scrub(_) | RepairJob::ScrubMetadata(_) | RepairJob::Step(_) | RepairJob::ReadEnd(_) => {
+            RepairJob::Scrub(_) | RepairJob::ScrubMetadata(_) | RepairJob::Step(..) | RepairJob::ReadEnd(_) => {
                 JobClass::Background
             }
             RepairJob::Salvage(_) => JobClass::Foreground,

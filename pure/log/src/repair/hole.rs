@@ -32,6 +32,8 @@ pub(super) struct Hole {
     pub offsets: Range<Offset>,
     /// The next intact batch, if there is one.
     pub anchor: Option<Anchor>,
+    /// The last damaged batch whose header is legible. It stands in for the anchor if a source's log ends before that.
+    pub claimed: Option<Anchor>,
     pub neighbors: Neighbors,
     /// By how much the file has shrunk, if the segment list shows it.
     pub lost_bytes: usize,
@@ -68,7 +70,9 @@ impl Hole {
             return None;
         }
         let is_stored = |it: Anchor| survey.stored_epochs.all.at(it.offset) == Some(it.epoch);
-        let is_anchored = salvaged.anchor == Some(anchor);
+        let last = Batches::new(&salvaged.records).flatten().last().map(|(header, _)| Anchor::of(&header));
+        let is_claimed = salvaged.anchor.is_none() && last.is_some() && last == self.claimed;
+        let is_anchored = salvaged.anchor == Some(anchor) || is_claimed;
         let may_differ = salvaged.anchor.is_none() || compacted_to > Offset::ZERO;
         let (mut after, mut is_complete) = (first, true);
         for batch in Batches::new(&salvaged.records) {

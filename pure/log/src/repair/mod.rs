@@ -59,6 +59,7 @@ pub use scrub::{Progress, Scrub, ScrubCursor, Scrubbed};
 pub use survey::Survey;
 
 use crate::{Disk, DynDisk, Error, Evidence, Recovery, SegmentList};
+use types::LeaderEpoch;
 
 /// A step in the repair of a closed log.
 pub struct Step<D: Disk = DynDisk> {
@@ -88,10 +89,16 @@ pub struct Stepped {
 }
 
 impl<D: Disk> Step<D> {
+    /// As `run_in`, without a leader epoch.
     pub fn run(self) -> Result<Stepped, Error> {
+        self.run_in(None)
+    }
+
+    /// `epoch` is the partition's current leader epoch. A batch with a higher one is damaged.
+    pub fn run_in(self, epoch: Option<LeaderEpoch>) -> Result<Stepped, Error> {
         let mut notes = Vec::new();
         let survey = match self.action {
-            Action::Survey => Survey::take(&self.recovery, self.evidence, &self.fingerprints, &mut notes)?,
+            Action::Survey => Survey::take(&self.recovery, (self.evidence, &self.fingerprints), epoch, &mut notes)?,
             Action::Patch(survey, patch) => rewrite::patch(&self.recovery, survey, &patch, &mut notes)?,
             Action::Finish(survey, ending) => {
                 rewrite::finish((&self.recovery, self.evidence, &self.fingerprints), survey, ending, &mut notes)?

@@ -10,7 +10,8 @@ use crate::recovery::leftovers::{self, Contents};
 use crate::recovery::symptoms;
 use crate::segment::fingerprints::FOREIGN;
 use crate::segment::list::Digest;
-use crate::segment::{gaps, log_path};
+use crate::segment::scan::Found;
+use crate::segment::{gaps, log_path, order};
 use crate::{Disk, DiskFile, Error, Evidence, Open, Recovery, SegmentList, Summary, Trust, has_legacy_messages, names};
 use record::Header;
 use std::ops::Range;
@@ -49,8 +50,8 @@ pub struct Survey {
 impl Survey {
     pub(super) fn take<D: Disk>(
         recovery: &Recovery<D>,
-        evidence: Evidence,
-        list: &SegmentList,
+        (evidence, list): (Evidence, &SegmentList),
+        epoch: Option<LeaderEpoch>,
         notes: &mut Vec<String>,
     ) -> Result<Survey, Error> {
         let (start, required_end) = (recovery.start_offset, audit::required_end(recovery, evidence));
@@ -77,10 +78,12 @@ impl Survey {
         survey.stored_epochs.offsets =
             confirmed.map(|it| it.first.max(it.own_epochs_from)..it.end.min(required_end)).unwrap_or_default();
         let audit = Audit::new(recovery, (evidence, list), &contents, None)?;
+        let stored_max = survey.stored_epochs.all.latest().unwrap_or(LeaderEpoch::NONE);
         Surveyor {
             recovery,
             audit: &audit,
             contents: &contents,
+            epoch_max: epoch.filter(|_| !evidence.is_only_replica).map(|it| it.max(stored_max)),
             has_own_batch: false,
             recent: Vec::new(),
             survey: &mut survey,
@@ -239,6 +242,8 @@ struct Surveyor<'a, D: Disk> {
     recovery: &'a Recovery<D>,
     audit: &'a Audit,
     contents: &'a Contents,
+    /// No leader has had a higher epoch. An only replica has none, because a false alarm would cost it records.
+    epoch_max: Option<LeaderEpoch>,
     has_own_batch: bool,
     /// The last intact data batch and the markers after it.
     recent: Vec<Header>,
@@ -283,10 +288,11 @@ impl<D: Disk> Surveyor<'_, D> {
         let suspect = suspect.filter(|listed| listed.bytes == Some(length) || self.audit.evidence.is_only_replica);
         let digest = suspect.map_or(digest, |listed| listed.digest);
         let mut walk = Walk::new((&file, length), limit, &epochs.all, Place::start_of(base)).expecting(digest);
-        let (mut after, before) = (base, self.survey.clone());
+        let (mut place, before) = (walk.place, self.survey.clone());
         let has_failed = self.audit.evidence.summary.is_some_and(|summary| summary.is_interrupted);
         let is_replaced = has_failed && self.audit.list.contradicts(&walk.head(base));
         while let Some(part) = walk.next() {
+            let after = place.after;
             match part {
                 _ if is_replaced => {
                     self.add(base, 0..length, base..limit, FOREIGN);
@@ -296,6 +302,10 @@ impl<D: Disk> Surveyor<'_, D> {
                     self.add(base, found.position..length, after..limit, FOREIGN);
                     break;
                 }
+                Part::Intact(found) if let Some(why) = self.doubt(&mut walk, &found, (base, after), is_unbounded) => {
+                    self.add(base, found.position..found.end(), after..limit, &why);
+                    walk.place = Place { position: found.end(), ..place };
+                }
                 // The walk accepts a wrong epoch that several batches share. Such batches were truncated from this log.
                 Part::Intact(found) if let Err(why) = epochs.check(&found.header) => {
                     self.add(base, found.position..found.end(), after..limit, &why);
@@ -303,20 +313,10 @@ impl<D: Disk> Surveyor<'_, D> {
                     // The file may be an older copy, which has missed a compaction.
                     self.survey.has_unlocated_damage |= self.survey.is_compacted;
                 }
-                // Nothing confirms its base offset.
-                Part::Intact(found)
-                    if is_unbounded
-                        && self.leaves_gap(&found.header, after)
-                        && walk.header_at(found.end()).is_err() =>
-                {
-                    self.add(
-                        base,
-                        found.position..length,
-                        after..limit,
-                        "the base offset of the last batch leaves a gap",
-                    );
+                Part::Intact(found) => {
+                    self.note_claimed(&mut walk, base);
+                    self.note(&found.header, after);
                 }
-                Part::Intact(found) => self.note(&found.header, after),
                 Part::Damaged { bytes, why } if bytes.start == 0 && after > base => {
                     self.survey.clone_from(&before);
                     self.recent.clear();
@@ -327,11 +327,11 @@ impl<D: Disk> Surveyor<'_, D> {
             if self.is_open() && self.is_beyond_repair() {
                 return Ok(false);
             }
-            after = walk.place.after;
+            place = walk.place;
         }
-        let ends_in_hole = self.is_open() && self.survey.holes.last().is_some_and(|hole| hole.segment == base);
-        if let Some(next) = next.filter(|next| after < *next && !ends_in_hole) {
-            self.cross_gap((base, length), after..next)?;
+        self.note_claimed(&mut walk, base);
+        if let Some(next) = next.filter(|next| place.after < *next && self.open_hole(base).is_none()) {
+            self.cross_gap((base, length), place.after..next)?;
         }
         Ok(!(self.is_open() && self.is_beyond_repair()))
     }
@@ -357,10 +357,53 @@ impl<D: Disk> Surveyor<'_, D> {
         Ok(())
     }
 
-    fn leaves_gap(&self, header: &Header, after: Offset) -> bool {
-        header.base_offset > after
-            && !self.is_open()
-            && self.audit.evidence.summary.is_none_or(|it| it.end != header.next_offset())
+    /// Why a batch that has passed the walk counts as damaged all the same. No checksum covers its leader epoch and its base
+    /// offset, and if either is too high, this log seems to have records that all other replicas lack.
+    ///
+    /// `after` is the end of the previous intact batch of `segment`, which `is_unbounded` if nothing says where it ends.
+    fn doubt(
+        &mut self,
+        walk: &mut Walk<'_, D::File>,
+        found: &Found,
+        (segment, after): (Offset, Offset),
+        is_unbounded: bool,
+    ) -> Option<String> {
+        let Header { base_offset, leader_epoch, .. } = found.header;
+        if self.epoch_max.is_some_and(|max| leader_epoch > max) {
+            types::mark!("epoch-above-that-of-the-partition");
+            return Some(order::unexpected_epoch(base_offset, leader_epoch));
+        }
+        let (end, Evidence { summary, is_only_replica, .. }) = (found.header.next_offset(), self.audit.evidence);
+        if !is_unbounded || base_offset <= after || summary.is_some_and(|it| it.end == end) {
+            return None;
+        }
+        let is_followed = walk.header_at(found.end()).is_ok();
+        let is_sound = if self.survey.is_compacted || is_only_replica {
+            // Gaps are normal here, or a false alarm would cost records. So only a gap before the last batch is suspect.
+            self.is_open() || is_followed
+        } else if is_followed && walk.continues_in_order(found) {
+            true
+        } else {
+            let hole = self.open_hole(segment).map(|hole| hole.bytes.clone());
+            let is_sound = hole.map_or(self.is_open(), |bytes| walk.claimed(bytes).can_hold(after..base_offset));
+            types::mark!("raised-base-offset-behind-damage", !is_sound && self.is_open());
+            is_sound
+        };
+        (!is_sound).then(|| format!("nothing confirms the base offset {base_offset} of a batch, which leaves a gap"))
+    }
+
+    /// Remembers the last batch of a hole that ends here, unless that may be a truncated one which a lost write has brought back.
+    fn note_claimed(&mut self, walk: &mut Walk<'_, D::File>, segment: Offset) {
+        let Some(bytes) = self.open_hole(segment).map(|hole| hole.bytes.clone()) else { return };
+        let claimed = walk.claimed(bytes).last.filter(|it| walk.batch_at(it.position).is_err());
+        let is_current = |it: &Anchor| self.survey.stored_epochs.all.at(it.offset) <= Some(it.epoch);
+        let claimed = claimed.map(|it| Anchor::of(&it.header)).filter(is_current);
+        self.open_hole(segment).into_iter().for_each(|hole| hole.claimed = claimed);
+    }
+
+    /// The last hole, if it is in `segment` and no intact batch has followed it.
+    fn open_hole(&mut self, segment: Offset) -> Option<&mut Hole> {
+        self.survey.holes.last_mut().filter(|last| last.anchor.is_none() && last.segment == segment)
     }
 
     /// Whether the last hole has no intact batch behind it yet.
@@ -377,8 +420,7 @@ impl<D: Disk> Surveyor<'_, D> {
 
     /// The hole reaches the end of the file, until an intact batch follows.
     fn add(&mut self, segment: Offset, bytes: Range<u32>, offsets: Range<Offset>, why: &str) {
-        if let Some(last) = self.survey.holes.last_mut().filter(|last| last.anchor.is_none() && last.segment == segment)
-        {
+        if let Some(last) = self.open_hole(segment) {
             last.bytes.end = bytes.end;
             return;
         }
@@ -393,6 +435,7 @@ impl<D: Disk> Surveyor<'_, D> {
             is_at_end: true,
             offsets,
             anchor: None,
+            claimed: None,
             neighbors,
             lost_bytes: 0,
         });

@@ -20,6 +20,10 @@ use types::{LeaderEpoch, Offset};
 const WINDOW_BYTES: usize = 1 << 20;
 /// A longer batch is read only if it ends at another header or at the end of the file, because its length may be damaged.
 const PLAUSIBLE_BYTES_MAX: usize = 8 << 20;
+/// So many batches behind a gap are compared with it, because the nearest may have wrong base offsets too.
+const LOOKAHEAD: usize = 3;
+/// More than any codec achieves, because each record has another offset delta.
+const RECORDS_PER_BYTE_MAX: usize = 16;
 
 /// A position between two batches.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -41,6 +45,26 @@ impl Place {
 pub(crate) enum Part {
     Intact(Found),
     Damaged { bytes: Range<u32>, why: String },
+}
+
+/// What the headers in damaged bytes say. No checksum confirms it.
+#[derive(Default)]
+pub(crate) struct Claimed {
+    pub last: Option<Found>,
+    records: i64,
+    /// Those that belong to none of the headers.
+    illegible_bytes: usize,
+}
+
+impl Claimed {
+    /// Whether these bytes can hold the offsets of `gap`, in a log that compaction has not changed.
+    pub fn can_hold(&self, gap: Range<Offset>) -> bool {
+        let ends_there = |last: &Found| last.header.base_offset == gap.end.plus(-i64::from(last.header.record_count));
+        // A record may contain a batch, so there can be more records than offsets.
+        let unexplained = usize::try_from(gap.end.minus(gap.start) - self.records).unwrap_or(0);
+        self.last.as_ref().is_some_and(ends_there)
+            || unexplained <= self.illegible_bytes.saturating_mul(RECORDS_PER_BYTE_MAX)
+    }
 }
 
 pub(crate) struct Walk<'a, F> {
@@ -120,6 +144,36 @@ impl<'a, F: DiskFile> Walk<'a, F> {
         Ok(found)
     }
 
+    /// Whether the next batches have higher offsets, up to one without a gap or the end of the file.
+    pub fn continues_in_order(&mut self, found: &Found) -> bool {
+        let (mut position, mut end) = (found.end(), found.header.next_offset());
+        for _ in 0..LOOKAHEAD {
+            let Ok(next) = self.header_at(position) else { return position == self.length };
+            if next.header.base_offset <= end || !self.is_in_range(&next.header) {
+                return next.header.base_offset == end;
+            }
+            (position, end) = (next.end(), next.header.next_offset());
+        }
+        true
+    }
+
+    /// It recognizes only the headers whose record count fits their offsets.
+    pub fn claimed(&mut self, bytes: Range<u32>) -> Claimed {
+        let (mut claimed, mut covered_to) = (Claimed::default(), bytes.start as usize);
+        for position in bytes.clone() {
+            let header = Header::parse_lenient(self.read(position, HEADER_BYTES)).ok();
+            let Some(header) = header.filter(|it| it.record_count > 0 && it.last_offset_delta == it.record_count - 1)
+            else {
+                continue;
+            };
+            claimed.illegible_bytes += (position as usize).saturating_sub(covered_to);
+            claimed.records += i64::from(header.record_count);
+            (claimed.last, covered_to) = (Some(Found { position, header }), position as usize + header.size_bytes());
+        }
+        claimed.illegible_bytes += (bytes.end as usize).saturating_sub(covered_to);
+        claimed
+    }
+
     /// That of the segment at `base`, as far as its batches are intact.
     pub fn head(&mut self, base: Offset) -> Head {
         Head::collect(base, |position| self.batch_at(position).ok())
@@ -153,6 +207,10 @@ impl<'a, F: DiskFile> Walk<'a, F> {
             && !(epoch == self.place.epoch && self.epochs.contradicts(after.plus(-1), epoch));
         if header.base_offset == after && epoch == self.place.epoch && !is_unexpected {
             return Ok(());
+        }
+        // No checkpoint lists such an epoch, so nothing else may contradict it.
+        if epoch < LeaderEpoch::NONE {
+            return Err((found.end(), order::unexpected_epoch(header.base_offset, epoch)));
         }
         let next = self.header_at(found.end()).ok();
         let overlaps = |next: &Found| (after..header.next_offset()).contains(&next.header.base_offset);

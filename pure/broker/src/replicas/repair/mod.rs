@@ -158,7 +158,11 @@ impl Replicas {
     ) {
         let has_cause = match stage {
             Stage::Unrepaired => has_new_damage,
-            _ => plan.origin == Origin::Outdated || plan.survey.as_ref().is_some_and(Survey::has_findings),
+            _ => {
+                plan.origin == Origin::Outdated
+                    || plan.is_resurveyed
+                    || plan.survey.as_ref().is_some_and(Survey::has_findings)
+            }
         };
         let relapses = if has_cause { 0 } else { plan.attempts + 1 };
         self.repairs.history.insert(partition, (context.now.at, relapses));
@@ -256,7 +260,8 @@ impl Replicas {
                 let Recover { recovery, evidence, segments: fingerprints, .. } =
                     self.recovery(context, &row, &name, trust);
                 let step = Step { recovery, evidence: Evidence { committed_offset, ..evidence }, fingerprints, action };
-                context.start_job(JobFor::Repair { partition, id }, Job::Repair(Box::new(RepairJob::Step(step))));
+                let job = RepairJob::Step(step, state.leader_epoch);
+                context.start_job(JobFor::Repair { partition, id }, Job::Repair(Box::new(job)));
             }
         }
     }

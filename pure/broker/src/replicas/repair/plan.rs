@@ -60,6 +60,8 @@ pub(in crate::replicas) struct Plan {
     /// The earlier attempts that did not help.
     pub attempts: u32,
     pub survey: Option<Survey>,
+    /// The survey followed a patch, so it lacks the findings that the patch has removed.
+    pub is_resurveyed: bool,
     round: Round,
 }
 
@@ -139,7 +141,7 @@ enum Leader {
 
 impl Plan {
     pub fn new(origin: Origin, now: Instant, leader_epoch: LeaderEpoch, attempts: u32) -> Plan {
-        Plan { origin, since: now, leader_epoch, attempts, survey: None, round: Round::default() }
+        Plan { origin, since: now, leader_epoch, attempts, survey: None, is_resurveyed: false, round: Round::default() }
     }
 
     /// Whether the leader may remember a fetch from before the damage. It would add the replica to the ISR on that evidence, even
@@ -205,13 +207,18 @@ impl Plan {
         if let Some(next) = self.round.fill_holes(survey, situation) {
             return next;
         }
-        // What remains of a hole may be unsynced, and then ends the log.
-        if situation.unsynced_from.is_some() && self.round.has_patched && survey.hole_after(Offset::ZERO).is_some() {
+        // What remains of a hole may be unsynced, and then ends the log. Or it is intact, and only seemed wrong beside the damage.
+        // Another survey would miss unlocated damage, whose signs the patch has removed.
+        let may_be_intact = state.leader.is_none() && !self.is_resurveyed && !survey.has_unlocated_damage();
+        let may_have_shrunk = situation.unsynced_from.is_some() || may_be_intact;
+        if may_have_shrunk && self.round.has_patched && survey.hole_after(Offset::ZERO).is_some() {
+            self.is_resurveyed = true;
             self.end_round();
             return Next::Run(Action::Survey);
         }
+        types::mark!("patch-clears-neighbors", self.is_resurveyed && !survey.has_findings());
         let is_filled = survey.hole_after(Offset::ZERO).is_none() && !survey.has_unlocated_damage();
-        let is_whole = survey.has_findings() && is_filled && self.attempts < 2;
+        let is_whole = (survey.has_findings() || self.is_resurveyed) && is_filled && self.attempts < 2;
         // Without a comparison, it would lead again without the records that a damaged tail may have held.
         let may_end = if has_peers {
             !survey.lacks_tail() || self.round.leader == Leader::Continues

@@ -5,6 +5,7 @@
 #![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 mod giving_up;
+mod headers;
 mod segment_list;
 
 use expect_test::expect;

@@ -1,0 +1,213 @@
+//! Damage to base offsets and leader epochs, which no checksum covers, in a replicated log whose checkpoint predates its records.
+
+use super::*;
+use log::repair::{Action, Salvage, Salvaged, Step, Survey, Wanted};
+
+const FIRST: &str = "t-0/00000000000000000000.log";
+const EPOCH_CHECKPOINT: &str = "t-0/leader-epoch-checkpoint";
+
+/// Positions in a batch. Those of numbers are of their lowest byte.
+const BASE_OFFSET: usize = 7;
+const LENGTH: usize = 11;
+const EPOCH_SIGN: usize = 12;
+const EPOCH: usize = 15;
+const MAGIC: usize = 16;
+const LAST_OFFSET_DELTA: usize = 26;
+const VALUE: usize = 80;
+
+/// The offset of a batch in the first segment, a position in that batch, and a mask.
+type Flip = (usize, usize, u8);
+
+/// One batch of one record for each of the leader epochs. All have the same size.
+fn written(epochs: &[i32]) -> Writer {
+    let mut writer = Writer::new(1);
+    for epoch in epochs {
+        writer.epoch = *epoch;
+        writer.update(1, 5);
+    }
+    writer
+}
+
+fn batch_bytes(segment: &[u8]) -> usize {
+    record::Header::parse(segment).unwrap().size_bytes()
+}
+
+fn flipped(epochs: &[i32], flips: &[Flip]) -> Files {
+    let mut files = files(&written(epochs).disk);
+    let segment = files.get_mut(FIRST).unwrap();
+    let size = batch_bytes(segment);
+    for (offset, within, mask) in flips.iter().copied() {
+        segment[offset * size + within] ^= mask;
+    }
+    files
+}
+
+/// That of a replicated log before its first append, so it confirms no offset and no epoch.
+fn checkpoint() -> Checkpoint {
+    let empty = Checkpoint::of(&Writer::new(1).log, false);
+    let evidence = Evidence { is_only_replica: false, committed_offset: Some(Offset::ZERO), ..empty.evidence };
+    Checkpoint { evidence, ..empty }
+}
+
+/// `epoch` is the partition's.
+fn step(disk: &MemoryDisk, epoch: i32, action: Action) -> Survey {
+    let checkpoint = checkpoint();
+    let recovery = checkpoint.recovery(disk, config(), Trust::Killed);
+    let step = Step { recovery, evidence: checkpoint.evidence, fingerprints: checkpoint.list, action };
+    step.run_in(Some(LeaderEpoch(epoch))).unwrap().survey
+}
+
+/// What a replica reports to the controller.
+fn report(survey: &Survey) -> String {
+    let holes = Vec::from_iter(survey.damage().map(|hole| hole.start.0..hole.end.0));
+    let epoch = survey.epochs().last().unwrap().0;
+    format!("end {} in epoch {epoch}, holes {holes:?}", survey.end_offset())
+}
+
+fn surveyed(files: &Files, epoch: i32) -> String {
+    report(&step(&disk_with(files), epoch, Action::Survey))
+}
+
+fn salvage(source: &Writer, wanted: &Wanted) -> Salvaged {
+    let job = Salvage {
+        disk: source.disk.clone(),
+        identity: identity(),
+        start_offset: Offset::ZERO,
+        is_start_outdated: false,
+        may_lack_records: false,
+        epochs: source.log.known_epochs(),
+        fingerprints: source.log.segment_list(),
+        wanted: wanted.clone(),
+    };
+    job.run().unwrap()
+}
+
+#[test]
+fn a_raised_base_offset_at_the_end_of_a_torn_sealed_segment_fails_recovery() {
+    // The segment ends with a whole batch, or within the next one.
+    for torn_bytes in [0, 70] {
+        let recover = |flips: &[Flip]| {
+            let mut files = flipped(&[0; 14], flips);
+            assert!(files.contains_key("t-0/00000000000000000011.log"));
+            let segment = files.get_mut(FIRST).unwrap();
+            let length = 5 * batch_bytes(segment) + torn_bytes;
+            segment.truncate(length);
+            checkpoint().recover(&disk_with(&files), config(), Trust::PowerLost).map(|(log, _)| log.end_offset())
+        };
+        assert_eq!(recover(&[]), Ok(Offset(5)), "{torn_bytes}");
+        // Offset 4 becomes 6, which is still below the next segment.
+        let error = recover(&[(4, BASE_OFFSET, 2)]).unwrap_err().to_string();
+        assert!(error.contains(FIRST) && error.contains("leaves a gap"), "{torn_bytes}: {error}");
+    }
+}
+
+#[test]
+fn a_raised_base_offset_beside_other_damage_does_not_move_the_end_offset() {
+    let check = |flips: &[Flip], expected: &str| assert_eq!(surveyed(&flipped(&[0; 8], flips), 0), expected);
+    check(&[(6, MAGIC, 1), (7, BASE_OFFSET - 2, 1)], "end 6 in epoch 0, holes []");
+    check(&[(6, LENGTH, 1), (7, BASE_OFFSET, 64)], "end 6 in epoch 0, holes []");
+    check(&[(3, LENGTH, 1), (4, BASE_OFFSET, 64), (5, MAGIC, 1)], "end 8 in epoch 0, holes [3..6]");
+    check(&[(4, BASE_OFFSET, 64), (5, MAGIC, 1)], "end 8 in epoch 0, holes [4..6]");
+    check(
+        &[(3, VALUE, 1), (4, BASE_OFFSET, 64), (5, BASE_OFFSET, 128), (6, MAGIC, 1)],
+        "end 8 in epoch 0, holes [3..7]",
+    );
+    // Offset 6 overlaps the batch before it, and either of the two may be the wrong one.
+    check(&[(4, BASE_OFFSET, 64), (5, BASE_OFFSET, 128)], "end 8 in epoch 0, holes [4..7]");
+}
+
+#[test]
+fn an_intact_last_batch_behind_a_damaged_one_counts() {
+    for (within, mask) in [(BASE_OFFSET, 64), (LENGTH, 1), (EPOCH, 4), (MAGIC, 1), (LAST_OFFSET_DELTA, 1), (VALUE, 1)] {
+        let files = flipped(&[0; 8], &[(6, within, mask)]);
+        assert_eq!(surveyed(&files, 0), "end 8 in epoch 0, holes [6..7]", "byte {within}");
+    }
+}
+
+#[test]
+fn an_intact_last_batch_behind_illegible_bytes_counts() {
+    let mut files = flipped(&[0; 8], &[]);
+    let segment = files.get_mut(FIRST).unwrap();
+    let size = batch_bytes(segment);
+    segment[5 * size + VALUE..7 * size].fill(0);
+    assert_eq!(surveyed(&files, 0), "end 8 in epoch 0, holes [5..7]");
+    assert_eq!(surveyed(&flipped(&[0; 8], &[(5, MAGIC, 1), (6, BASE_OFFSET, 4)]), 0), "end 8 in epoch 0, holes [5..7]");
+}
+
+#[test]
+fn an_intact_last_batch_counts_although_the_damaged_one_contains_a_header() {
+    let mut files = flipped(&[0; 8], &[]);
+    let segment = files.get_mut(FIRST).unwrap();
+    let size = batch_bytes(segment);
+    let header = segment[..record::HEADER_BYTES].to_vec();
+    segment[6 * size + LENGTH] += u8::try_from(header.len()).unwrap();
+    segment.splice(7 * size..7 * size, header);
+    assert_eq!(surveyed(&files, 0), "end 8 in epoch 0, holes [6..7]");
+}
+
+#[test]
+fn gaps_in_a_log_that_is_no_longer_compacted_are_no_damage() {
+    let mut files = flipped(&[0; 8], &[]);
+    let segment = files.get_mut(FIRST).unwrap();
+    let batches = Vec::from_iter(segment.chunks(batch_bytes(segment)));
+    *segment = [0, 2, 4, 6, 7].map(|offset| batches[offset]).concat();
+    assert_eq!(surveyed(&files, 0), "end 8 in epoch 0, holes []");
+}
+
+#[test]
+fn a_leader_epoch_above_that_of_the_partition_is_damage() {
+    let cases: [(&[Flip], &str); 4] = [
+        (&[], "end 6 in epoch 1, holes []"),
+        (&[(5, EPOCH, 4)], "end 5 in epoch 1, holes []"),
+        (&[(4, EPOCH, 4), (5, EPOCH, 4)], "end 4 in epoch 1, holes []"),
+        (&[(2, EPOCH, 4), (3, EPOCH, 4)], "end 6 in epoch 1, holes [2..4]"),
+    ];
+    for (flips, expected) in cases {
+        let mut files = flipped(&[1; 6], flips);
+        assert_eq!(surveyed(&files, 1), expected, "{flips:?}");
+        files.remove(EPOCH_CHECKPOINT).unwrap();
+        assert_eq!(surveyed(&files, 1), expected, "{flips:?} without an epoch checkpoint");
+    }
+}
+
+#[test]
+fn a_checkpointed_leader_epoch_is_no_damage_although_the_metadata_lacks_it() {
+    assert_eq!(surveyed(&flipped(&[1, 1, 5, 5], &[]), 1), "end 4 in epoch 5, holes []");
+}
+
+#[test]
+fn a_scrub_finds_a_negative_leader_epoch_without_an_epoch_checkpoint() {
+    let scrub = |flips: &[Flip]| {
+        let mut files = flipped(&[1; 4], flips);
+        files.remove(EPOCH_CHECKPOINT).unwrap();
+        let (log, _) = checkpoint().recover(&disk_with(&files), config(), Trust::Killed).unwrap();
+        scrub_error(&log).map(|error| error.to_string())
+    };
+    assert_eq!(scrub(&[]), None);
+    // The rebuilt epochs begin behind the first batch, so they do not contradict it.
+    let error = scrub(&[(0, EPOCH_SIGN, 128)]).expect("the scrub finds the damage");
+    assert!(error.contains("offset 0 has the unexpected leader epoch -"), "{error}");
+}
+
+#[test]
+fn a_source_that_ends_before_the_anchor_fills_a_hole_only_with_the_damaged_batch() {
+    let epochs = [0, 0, 0, 0, 1, 1];
+    let mut damaged = flipped(&epochs, &[(3, VALUE, 1)]);
+    // The checkpoint lacks the anchor's epoch, so it cannot show which leader wrote the hole.
+    let same = written(&epochs[..4]);
+    damaged.insert(EPOCH_CHECKPOINT.to_owned(), files(&same.disk).remove(EPOCH_CHECKPOINT).unwrap());
+    let disk = disk_with(&damaged);
+    let survey = step(&disk, 1, Action::Survey);
+    let wanted = survey.hole_after(Offset::ZERO).unwrap();
+    assert_eq!(wanted, Wanted { offsets: Offset(3)..Offset(4), anchor: Offset(4) });
+
+    let mut other = written(&epochs[..3]);
+    other.produce(1, false);
+    let (own, foreign) = (salvage(&same, &wanted), salvage(&other, &wanted));
+    assert_eq!((own.anchor, foreign.anchor, foreign.records.len()), (None, None, own.records.len()));
+    assert!(survey.accept(&wanted, &foreign).is_none());
+
+    let patch = survey.accept(&wanted, &own).expect("the source has the damaged batch");
+    assert_eq!(report(&step(&disk, 1, Action::Patch(survey, patch))), "end 6 in epoch 1, holes []");
+    assert_eq!(files(&disk)[FIRST], flipped(&epochs, &[])[FIRST]);
+}
