@@ -119,8 +119,6 @@ struct Tally {
     prints_marks: bool,
     passed: u64,
     failed: u64,
-    /// The commands of a search's failures in the kinds that have known ones.
-    tolerated: Vec<String>,
     coverage: Coverage,
     mirror: MirrorPaths,
 }
@@ -143,13 +141,6 @@ impl Tally {
             }
         }
     }
-
-    fn count_searched(&mut self, run: &Run) {
-        match &run.result {
-            Err(failed) if failed.kind.is_some_and(Kind::has_known_failures) => self.tolerated.push(failed.line()),
-            Ok(_) | Err(_) => self.count(run),
-        }
-    }
 }
 
 fn main() -> ExitCode {
@@ -164,10 +155,6 @@ fn main() -> ExitCode {
     }
     if arguments.kinds == [Kind::Mirror] && tally.passed > 1 {
         println!("seeds by path: {:?}", tally.mirror);
-    }
-    if !tally.tolerated.is_empty() {
-        println!("Not counted, because these kinds have known failures (see test/sim/README.md):");
-        tally.tolerated.iter().for_each(|line| println!("  {line}"));
     }
     println!("{} passed, {} failed", tally.passed, tally.failed);
     if let Err(error) = &result {
@@ -220,14 +207,13 @@ fn search(tally: &mut Tally, arguments: &Arguments, duration: Duration) {
         let (passed, failed, elapsed) = counts.entry(run.seed.kind).or_default();
         *(if run.result.is_ok() { passed } else { failed }) += 1;
         *elapsed += run.elapsed;
-        tally.count_searched(&run);
+        tally.count(&run);
         true
     });
     println!("{:<10} {:>7} {:>7} {:>8}   from seed {}", "kind", "passed", "failed", "seconds", arguments.from);
     for kind in kinds.into_iter().flatten() {
         let (passed, failed, elapsed) = counts.get(&Some(kind)).copied().unwrap_or_default();
-        let note = if kind.has_known_failures() { "   has known failures" } else { "" };
-        println!("{:<10} {passed:>7} {failed:>7} {:>8.1}{note}", kind.name(), elapsed.as_secs_f64());
+        println!("{:<10} {passed:>7} {failed:>7} {:>8.1}", kind.name(), elapsed.as_secs_f64());
     }
 }
 
@@ -249,7 +235,7 @@ fn reseed(tally: &mut Tally, arguments: &Arguments, duration: Duration) -> Resul
         candidates.add(&run);
     });
     arguments.search(duration).run(&Vec::from_iter(candidates.lacking_kinds(&before)), |run| {
-        tally.count_searched(&run);
+        tally.count(&run);
         candidates.add(&run);
         candidates.lacking(&before).any(|line| line.seed.kind == run.seed.kind)
     });

@@ -38,10 +38,12 @@ pub(super) struct Segment {
 
 /// A flipped bit, and the bytes around it.
 pub(super) struct Flip {
-    disk: MemoryDisk,
+    pub disk: MemoryDisk,
     pub path: String,
-    position: usize,
+    pub position: usize,
     damaged: Vec<u8>,
+    /// The position within the batch, and the mask.
+    pub bit: (usize, u8),
 }
 
 impl Damage {
@@ -170,7 +172,7 @@ impl Damage {
         );
         let mut damaged = bytes[position..position + length].to_vec();
         damaged[within] ^= bit;
-        Some(Flip { disk, path, position, damaged })
+        Some(Flip { disk, path, position, damaged, bit: (within, bit) })
     }
 }
 
@@ -184,8 +186,19 @@ impl Flip {
         Batches::new(segment).map_while(Result::ok).any(|(_, batch)| batch == self.damaged)
     }
 
+    /// Flips the bit back, if `disk` has the damaged batch.
+    pub fn undo(&self, disk: &MemoryDisk) {
+        if self.remains_on(disk) {
+            disk.rot(&self.path, (self.position + self.bit.0) as u64, self.bit.1);
+        }
+    }
+
     pub fn remains(&self) -> bool {
-        let bytes = self.disk.read_small(&self.path, usize::MAX).unwrap_or_default();
+        self.remains_on(&self.disk)
+    }
+
+    fn remains_on(&self, disk: &MemoryDisk) -> bool {
+        let bytes = disk.read_small(&self.path, usize::MAX).unwrap_or_default();
         bytes.get(self.position..).is_some_and(|rest| rest.starts_with(&self.damaged))
     }
 }

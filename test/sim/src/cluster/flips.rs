@@ -8,7 +8,7 @@ use super::{Cluster, Faults, Power, RECOVERY_MS};
 use crate::ledger::SharedLedger;
 use crate::mix::{Mix, Part};
 use crate::scenario::{Kind, Scenario, Sim};
-use log::MemoryDisk;
+use log::{Disk, MemoryDisk};
 use record::{Batches, Header};
 use std::collections::BTreeSet;
 use std::ops::Range;
@@ -19,6 +19,8 @@ const SALT: u64 = 0x666c_6970;
 const BASE_OFFSET: Range<usize> = 0..8;
 const LENGTH: Range<usize> = 8..12;
 const EPOCH: Range<usize> = 12..16;
+/// No run has so many elections.
+const EPOCH_MAX: i32 = 63;
 const RESTARTS: [Part; 6] =
     [Part::Kills, Part::Stops, Part::PowerLoss, Part::LostDisk, Part::FailedDirectory, Part::FullDisk];
 
@@ -27,9 +29,9 @@ type File = (String, Vec<u8>);
 
 pub(super) struct Flips {
     damage: Damage,
-    victim: usize,
+    pub victim: usize,
     scrub_interval_ms: u64,
-    all: Vec<Flip>,
+    pub all: Vec<Flip>,
 }
 
 /// Older nodes do not repair each other, and the monitor of the groups reads the disks.
@@ -79,16 +81,24 @@ impl Cluster {
         let same_log = others.iter().filter(|(path, _)| directory(path) == directory(&segment.path));
         let copies = BTreeSet::from_iter(same_log.flat_map(|(_, bytes)| batches(bytes)).map(|(_, batch)| batch));
         let mut wanted = Vec::from_iter(batches(&segment.bytes).map(|(header, batch)| (header.base_offset.0, batch)));
-        // Nothing contradicts the epoch of a last batch that a power loss finds unsynced (F20).
-        if range == EPOCH && matches!(self.faults.power, Power::GoesAt(_)) && is_newest(world, *victim, &segment) {
-            wanted.pop();
-        }
         wanted.retain(|(_, batch)| copies.contains(batch) || !needs_copy && record::crc_matches(batch));
         let wanted = BTreeSet::from_iter(wanted.into_iter().map(|(offset, _)| offset));
-        if let Some(flip) = damage.flip_within(world, (*victim, segment), range, |offset| wanted.contains(&offset)) {
+        let flip = damage.flip_within(world, (*victim, segment), range, |offset| wanted.contains(&offset));
+        // A bit that flips twice is right again.
+        if let Some(flip) = flip.filter(|flip| !copies.iter().any(|copy| flip.is_in(copy))) {
             all.push(flip);
             self.expect_damage(ledger, true);
         }
+    }
+
+    /// Nothing contradicts the epoch of a last batch that a power loss finds unsynced, if the partition has had it (F20). Such a flip
+    /// is undone before the machine starts again.
+    pub(super) fn spare_last_epochs(&self, world: &Sim) {
+        let is_down =
+            |it: &&Flips| self.faults.power == Power::GoesAt(it.victim) && !world.processes[it.victim].is_up();
+        let all = self.flips.iter().filter(is_down).flat_map(|it| it.all.iter().rev());
+        let spared = all.filter(|flip| EPOCH.contains(&flip.bit.0) && flip.remains() && is_plausible_last_epoch(flip));
+        spared.for_each(|flip| flip.undo(&flip.disk));
     }
 
     /// After the other faults have ended. A restart begins the wait for the first scrub again.
@@ -111,22 +121,29 @@ fn fields(scenario: &Scenario, segment: &Segment) -> &'static [Range<usize>] {
     }
 }
 
+/// Whether no intact batch follows the flipped one, and the partition can have had its epoch.
+fn is_plausible_last_epoch(flip: &Flip) -> bool {
+    let segment = flip.disk.read_small(&flip.path, usize::MAX).unwrap_or_default();
+    let mut intact =
+        batches(segment.get(flip.position..).unwrap_or_default()).take_while(|(_, batch)| record::crc_matches(batch));
+    let Some((header, _)) = intact.next() else { return false };
+    let next_segment = format!("{}/{:020}.log", directory(&flip.path), header.next_offset().0);
+    let is_followed = intact.next().is_some()
+        || batches(&flip.disk.read_small(&next_segment, usize::MAX).unwrap_or_default())
+            .any(|(_, it)| record::crc_matches(it));
+    !is_followed && (0..=EPOCH_MAX).contains(&header.leader_epoch.0)
+}
+
 fn segments_of_others(world: &Sim, victim: usize) -> Vec<File> {
     let others = world.processes.iter().enumerate().filter(|(process, _)| *process != victim);
     let files = others.flat_map(|(_, it)| &it.program.disks).flat_map(MemoryDisk::files);
     files.filter(|(path, _)| path.ends_with(".log")).collect()
 }
 
-fn is_newest(world: &Sim, victim: usize, segment: &Segment) -> bool {
-    let files = world.processes[victim].program.disks.iter().flat_map(MemoryDisk::files);
-    let mut segments = files.filter(|(path, bytes)| path.ends_with(".log") && !bytes.is_empty());
-    segments.all(|(path, _)| directory(&path) != directory(&segment.path) || path <= segment.path)
-}
-
-fn directory(path: &str) -> &str {
+pub(super) fn directory(path: &str) -> &str {
     path.split_once('/').map_or("", |(directory, _)| directory)
 }
 
-fn batches(bytes: &[u8]) -> impl Iterator<Item = (Header, &[u8])> {
+pub(super) fn batches(bytes: &[u8]) -> impl Iterator<Item = (Header, &[u8])> {
     Batches::new(bytes).map_while(Result::ok)
 }

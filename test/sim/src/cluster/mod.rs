@@ -30,6 +30,7 @@ mod rolling;
 mod shape;
 pub mod tiered;
 mod undelete;
+mod unrepairable;
 #[cfg(test)]
 mod upgrade;
 
@@ -499,6 +500,7 @@ impl Cluster {
             self.congest_directory(world);
             self.damage_fault(world);
             self.flip_bit(world, ledger);
+            self.spare_last_epochs(world);
             self.undelete_topic(world);
             self.step_clock(world);
             self.bucket_fault(world);
@@ -681,7 +683,7 @@ impl Cluster {
         let since = world.now().at;
         world.trace.say(since, format_args!("all faults end"));
         self.end_directory_faults(world);
-        self.wait_until_healthy(world);
+        self.recover(world);
     }
 
     /// Ends the delay spikes, and returns the previous pace.
@@ -699,17 +701,26 @@ impl Cluster {
     }
 
     fn wait_until_healthy(&self, world: &mut Sim) {
+        self.expect_health(world, RECOVERY_MS);
+    }
+
+    /// `left_ms` is what remains of `RECOVERY_MS`.
+    fn expect_health(&self, world: &mut Sim, left_ms: u64) {
+        let problems = self.await_health(world, left_ms);
+        assert!(problems.is_empty(), "unhealthy {RECOVERY_MS} ms after the last fault: {problems:?}");
+    }
+
+    /// Returns the problems that remain after `limit_ms`.
+    fn await_health(&self, world: &mut Sim, limit_ms: u64) -> Vec<String> {
         let since = world.now().at;
         loop {
             world.run(world.now().at.plus_ms(200));
             // A controlled shutdown may have just completed.
             self.boot_all(world);
             let problems = self.problems(world);
-            if problems.is_empty() {
-                break;
+            if problems.is_empty() || world.now().at >= since.plus_ms(limit_ms) {
+                return problems;
             }
-            let late = world.now().at >= since.plus_ms(RECOVERY_MS);
-            assert!(!late, "unhealthy {RECOVERY_MS} ms after the last fault: {problems:?}");
         }
     }
 

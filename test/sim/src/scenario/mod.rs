@@ -153,12 +153,6 @@ impl Kind {
         matches!(self, Kind::Damage | Kind::Headers)
     }
 
-    /// Whether some of its seeds fail, for the causes that README.md lists.
-    #[must_use]
-    pub fn has_known_failures(self) -> bool {
-        matches!(self, Kind::Damage | Kind::Headers)
-    }
-
     #[must_use]
     pub fn name(self) -> &'static str {
         Kind::ALL.into_iter().find(|(kind, _)| *kind == self).expect("every kind is listed").1

@@ -1,0 +1,139 @@
+//! The cases in which the fault model lets flipped bits on one machine keep a partition without a leader. The damaged replica has
+//! the longest log, and either the only copy of a damaged batch (F1), or all others have compacted that differently (F6).
+//!
+//! They are recognized from the disks and the list of flips alone. Such a partition gets the time for which an election waits for a
+//! repair. If it still has no leader, the operator restores those batches. All other checks apply as before: the wait must not have
+//! lost a record.
+
+use super::damage::Flip;
+use super::flips::{Flips, batches, directory};
+use super::{Cluster, OFFSETS, RECOVERY_MS, TRANSACTIONS};
+use crate::scenario::Sim;
+use log::MemoryDisk;
+use record::Header;
+use types::Offset;
+
+/// How long an election waits for the repair of a damaged replica that has more records than the others.
+const REPAIR_WAIT_MS: u64 = 30_000;
+
+/// A batch, with the path of its segment and its position there.
+struct Batch {
+    place: (String, usize),
+    header: Header,
+    bytes: Vec<u8>,
+}
+
+impl Batch {
+    fn segment_base(&self) -> Offset {
+        let base = self.place.0.strip_suffix(".log").and_then(|path| path.rsplit_once('/')?.1.parse().ok());
+        Offset(base.expect("it is in a segment"))
+    }
+}
+
+impl Cluster {
+    /// Waits until the cluster is healthy after the faults, with an operator's help where the fault model allows that.
+    pub(super) fn recover(&mut self, world: &mut Sim) {
+        let Some(flips) = &self.flips else { return self.wait_until_healthy(world) };
+        let name = |flip: &Flip| directory(&flip.path).to_owned();
+        let has = |problems: &[String], state: String| problems.iter().any(|it| it.contains(&state));
+        let is_leaderless = |problems: &[String], flip: &Flip| has(problems, format!(" {} has leader -1 ", name(flip)));
+        // The damage is examined before an election can end the wait, and a new copy replace it.
+        let problems = self.await_health(world, RECOVERY_MS / 2);
+        if problems.is_empty() {
+            return;
+        }
+        let blocks = |flip: &&Flip| is_leaderless(&problems, flip) && self.is_unrepairable(world, flips, flip);
+        let mut blocking = Vec::from_iter(flips.all.iter().rev().filter(blocks));
+        if blocking.is_empty() {
+            return self.expect_health(world, RECOVERY_MS / 2);
+        }
+        types::mark!("unrepairable-batch-delays-election");
+        let is_excused = |problem: &String| {
+            !problem.contains(" has leader ")
+                || blocking.iter().any(|flip| problem.contains(&format!(" {} ", name(flip))))
+        };
+        let problems = self.await_health(world, RECOVERY_MS / 2);
+        assert!(problems.iter().all(is_excused), "unhealthy {RECOVERY_MS} ms after the last fault: {problems:?}");
+        let problems = self.await_health(world, REPAIR_WAIT_MS);
+        blocking.retain(|flip| is_leaderless(&problems, flip));
+        if blocking.is_empty() {
+            return self.expect_health(world, 0);
+        }
+        world.trace.say(world.now().at, format_args!("the operator restores {} batches", blocking.len()));
+        blocking.iter().for_each(|flip| flip.undo(&flip.disk));
+        self.restart_and_wait(world, flips.victim);
+    }
+
+    fn is_unrepairable(&self, world: &Sim, flips: &Flips, flip: &Flip) -> bool {
+        let name = directory(&flip.path);
+        let topic = name.rsplit_once('-').map_or("", |(topic, _)| topic);
+        let is_compacted = [OFFSETS, TRANSACTIONS].contains(&topic)
+            || self.scenario.oracle.borrow().natures.get(topic).is_some_and(|it| it.compacted);
+        if !flip.remains() {
+            return false;
+        }
+        let restored = flip.disk.deep_copy(0);
+        flips.all.iter().rev().for_each(|flip| flip.undo(&restored));
+        let own = log_of(&[restored], name);
+        let Some(at) = own.iter().position(|it| it.place == (flip.path.clone(), flip.position)) else { return false };
+        let others = world.processes.iter().enumerate().filter(|(process, _)| *process != flips.victim);
+        let others = Vec::from_iter(others.map(|(_, it)| (log_of(&it.program.disks, name), it.ends() > 0)));
+        let longest = others.iter().map(|(log, _)| end_of(log)).max();
+        // One that has run all along knows whether it lacks committed records.
+        let have_restarted = others.iter().all(|(log, has_restarted)| *has_restarted || Some(end_of(log)) < longest);
+        let mut sources =
+            others.iter().map(|(log, _)| log).filter(|log| end_of(log) >= own[at].header.next_offset()).peekable();
+        let is_compacted_away = is_compacted
+            && others.iter().all(|(other, _)| continues(&own, other))
+            && sources.peek().is_some()
+            && sources.all(|other| is_compacted_differently(&own, at, other));
+        let is_only_copy = others.iter().all(|(other, _)| has_ended_or_diverged(other, &own[at].header));
+        have_restarted && Some(end_of(&own)) > longest && (is_only_copy || is_compacted_away)
+    }
+}
+
+/// Whether `log` has never had this batch, or has truncated it.
+fn has_ended_or_diverged(log: &[Batch], batch: &Header) -> bool {
+    let same_place = log.iter().map(|it| &it.header).find(|it| it.next_offset() > batch.base_offset);
+    same_place.is_none_or(|it| it.base_offset <= batch.base_offset && it.leader_epoch != batch.leader_epoch)
+}
+
+/// Whether `own` has newer records than `other`, and no older leader wrote them.
+fn continues(own: &[Batch], other: &[Batch]) -> bool {
+    let next = own.iter().find(|it| it.header.next_offset() > end_of(other));
+    next.is_some_and(|next| other.last().is_none_or(|last| last.header.leader_epoch <= next.header.leader_epoch))
+}
+
+/// Whether `other` has other batches than `own[at]` between the offsets of its neighbors, and only compaction explains that: the
+/// batches that both have are from the same leader, and one of the two logs lacks records.
+fn is_compacted_differently(own: &[Batch], at: usize, other: &[Batch]) -> bool {
+    let Batch { header, bytes, .. } = &own[at];
+    let start = end_of(&own[..at]).max(own[0].segment_base()).max(other[0].segment_base());
+    let end = own.get(at + 1).map_or(header.next_offset(), |it| it.header.base_offset).min(end_of(other));
+    let between =
+        Vec::from_iter(other.iter().filter(|it| it.header.next_offset() > start && it.header.base_offset < end));
+    let overlaps = |it: &Header| it.base_offset < header.next_offset() && header.base_offset < it.next_offset();
+    let records: i64 = between.iter().map(|it| i64::from(it.header.record_count)).sum();
+    between.iter().all(|it| !overlaps(&it.header) || it.header.leader_epoch == header.leader_epoch)
+        && records.min(header.record_count.into()) < end.minus(start)
+        && !between.iter().map(|it| &it.bytes).eq([bytes])
+}
+
+fn end_of(log: &[Batch]) -> Offset {
+    log.last().map_or(Offset::ZERO, |it| it.header.next_offset())
+}
+
+/// The batches of a replica, in the order of their offsets.
+fn log_of(disks: &[MemoryDisk], name: &str) -> Vec<Batch> {
+    let mut log = Vec::new();
+    let files = disks.iter().flat_map(MemoryDisk::files);
+    for (path, content) in files.filter(|(path, _)| directory(path) == name && path.ends_with(".log")) {
+        let mut position = 0;
+        for (header, bytes) in batches(&content) {
+            log.push(Batch { place: (path.clone(), position), header, bytes: bytes.to_vec() });
+            position += bytes.len();
+        }
+    }
+    log.sort_by_key(|it| it.header.base_offset);
+    log
+}
