@@ -8,7 +8,7 @@ use super::{Cluster, Faults, Power, RECOVERY_MS};
 use crate::ledger::SharedLedger;
 use crate::mix::{Mix, Part};
 use crate::scenario::{Kind, Scenario, Sim};
-use log::{Disk, MemoryDisk};
+use log::MemoryDisk;
 use record::{Batches, Header};
 use std::collections::BTreeSet;
 use std::ops::Range;
@@ -92,11 +92,10 @@ impl Cluster {
     }
 
     /// Nothing contradicts the epoch of a last batch that a power loss finds unsynced, if the partition has had it (F20). Such a flip
-    /// is undone before the machine starts again.
-    pub(super) fn spare_last_epochs(&self, world: &Sim) {
-        let is_down =
-            |it: &&Flips| self.faults.power == Power::GoesAt(it.victim) && !world.processes[it.victim].is_up();
-        let all = self.flips.iter().filter(is_down).flat_map(|it| it.all.iter().rev());
+    /// is undone.
+    pub(super) fn spare_last_epochs(&self) {
+        let may_lose_unsynced = |it: &&Flips| self.faults.power == Power::GoesAt(it.victim);
+        let all = self.flips.iter().filter(may_lose_unsynced).flat_map(|it| it.all.iter().rev());
         let spared = all.filter(|flip| EPOCH.contains(&flip.bit.0) && flip.remains() && is_plausible_last_epoch(flip));
         spared.for_each(|flip| flip.undo(&flip.disk));
     }
@@ -121,17 +120,21 @@ fn fields(scenario: &Scenario, segment: &Segment) -> &'static [Range<usize>] {
     }
 }
 
-/// Whether no intact batch follows the flipped one, and the partition can have had its epoch.
+/// Whether the flipped batch is unsynced, recovery would end the log with it, and the partition can have had its epoch.
 fn is_plausible_last_epoch(flip: &Flip) -> bool {
-    let segment = flip.disk.read_small(&flip.path, usize::MAX).unwrap_or_default();
-    let mut intact =
-        batches(segment.get(flip.position..).unwrap_or_default()).take_while(|(_, batch)| record::crc_matches(batch));
-    let Some((header, _)) = intact.next() else { return false };
-    let next_segment = format!("{}/{:020}.log", directory(&flip.path), header.next_offset().0);
-    let is_followed = intact.next().is_some()
-        || batches(&flip.disk.read_small(&next_segment, usize::MAX).unwrap_or_default())
-            .any(|(_, it)| record::crc_matches(it));
-    !is_followed && (0..=EPOCH_MAX).contains(&header.leader_epoch.0)
+    let (files, name) = (flip.disk.files(), directory(&flip.path));
+    let content = |wanted: &str| files.iter().find(|(path, _)| path == wanted).map_or(&[][..], |(_, bytes)| bytes);
+    let rest = &content(&flip.path)[flip.position..];
+    let Some((header, batch)) = batches(rest).next() else { return false };
+    let is_later = |(path, _): &&File| directory(path) == name && path.ends_with(".log") && *path > flip.path;
+    let next_segment = files.iter().filter(is_later).min().map_or(&[][..], |(_, bytes)| bytes);
+    let next = if rest.len() > batch.len() { &rest[batch.len()..] } else { next_segment };
+    let (topic, partition) = name.rsplit_once('-').unwrap_or_default();
+    let checkpoint = String::from_utf8_lossy(content("recovery-point-offset-checkpoint"));
+    let synced = checkpoint.lines().find_map(|line| line.strip_prefix(&format!("{topic} {partition} "))?.parse().ok());
+    header.next_offset().0 > synced.unwrap_or(0)
+        && batches(next).next().is_none_or(|(_, batch)| !record::crc_matches(batch))
+        && (0..=EPOCH_MAX).contains(&header.leader_epoch.0)
 }
 
 fn segments_of_others(world: &Sim, victim: usize) -> Vec<File> {

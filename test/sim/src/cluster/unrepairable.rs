@@ -2,8 +2,8 @@
 //! the longest log, and either the only copy of a damaged batch (F1), or all others have compacted that differently (F6).
 //!
 //! They are recognized from the disks and the list of flips alone. Such a partition gets the time for which an election waits for a
-//! repair. If it still has no leader, the operator restores those batches. All other checks apply as before: the wait must not have
-//! lost a record.
+//! repair. If one of the second kind still has no leader, the operator restores those batches. All other checks apply as before:
+//! the wait must not have lost a record.
 
 use super::damage::Flip;
 use super::flips::{Flips, batches, directory};
@@ -15,6 +15,13 @@ use types::Offset;
 
 /// How long an election waits for the repair of a damaged replica that has more records than the others.
 const REPAIR_WAIT_MS: u64 = 30_000;
+
+/// Why no other replica can replace a damaged batch.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Obstacle {
+    OnlyCopy,
+    CompactedDifferently,
+}
 
 /// A batch, with the path of its segment and its position there.
 struct Batch {
@@ -42,40 +49,42 @@ impl Cluster {
         if problems.is_empty() {
             return;
         }
-        let blocks = |flip: &&Flip| is_leaderless(&problems, flip) && self.is_unrepairable(world, flips, flip);
-        let mut blocking = Vec::from_iter(flips.all.iter().rev().filter(blocks));
+        let leaderless = flips.all.iter().rev().filter(|flip| is_leaderless(&problems, flip));
+        let mut blocking =
+            Vec::from_iter(leaderless.filter_map(|flip| Some((flip, self.obstacle(world, flips, flip)?))));
         if blocking.is_empty() {
             return self.expect_health(world, RECOVERY_MS / 2);
         }
         types::mark!("unrepairable-batch-delays-election");
         let is_excused = |problem: &String| {
             !problem.contains(" has leader ")
-                || blocking.iter().any(|flip| problem.contains(&format!(" {} ", name(flip))))
+                || blocking.iter().any(|(flip, _)| problem.contains(&format!(" {} ", name(flip))))
         };
         let problems = self.await_health(world, RECOVERY_MS / 2);
         assert!(problems.iter().all(is_excused), "unhealthy {RECOVERY_MS} ms after the last fault: {problems:?}");
         let problems = self.await_health(world, REPAIR_WAIT_MS);
-        blocking.retain(|flip| is_leaderless(&problems, flip));
+        blocking
+            .retain(|(flip, obstacle)| *obstacle == Obstacle::CompactedDifferently && is_leaderless(&problems, flip));
         if blocking.is_empty() {
             return self.expect_health(world, 0);
         }
         world.trace.say(world.now().at, format_args!("the operator restores {} batches", blocking.len()));
-        blocking.iter().for_each(|flip| flip.undo(&flip.disk));
+        blocking.iter().for_each(|(flip, _)| flip.undo(&flip.disk));
         self.restart_and_wait(world, flips.victim);
     }
 
-    fn is_unrepairable(&self, world: &Sim, flips: &Flips, flip: &Flip) -> bool {
+    fn obstacle(&self, world: &Sim, flips: &Flips, flip: &Flip) -> Option<Obstacle> {
         let name = directory(&flip.path);
         let topic = name.rsplit_once('-').map_or("", |(topic, _)| topic);
         let is_compacted = [OFFSETS, TRANSACTIONS].contains(&topic)
             || self.scenario.oracle.borrow().natures.get(topic).is_some_and(|it| it.compacted);
         if !flip.remains() {
-            return false;
+            return None;
         }
         let restored = flip.disk.deep_copy(0);
         flips.all.iter().rev().for_each(|flip| flip.undo(&restored));
         let own = log_of(&[restored], name);
-        let Some(at) = own.iter().position(|it| it.place == (flip.path.clone(), flip.position)) else { return false };
+        let at = own.iter().position(|it| it.place == (flip.path.clone(), flip.position))?;
         let others = world.processes.iter().enumerate().filter(|(process, _)| *process != flips.victim);
         let others = Vec::from_iter(others.map(|(_, it)| (log_of(&it.program.disks, name), it.ends() > 0)));
         let longest = others.iter().map(|(log, _)| end_of(log)).max();
@@ -88,7 +97,9 @@ impl Cluster {
             && sources.peek().is_some()
             && sources.all(|other| is_compacted_differently(&own, at, other));
         let is_only_copy = others.iter().all(|(other, _)| has_ended_or_diverged(other, &own[at].header));
-        have_restarted && Some(end_of(&own)) > longest && (is_only_copy || is_compacted_away)
+        let obstacle =
+            is_compacted_away.then_some(Obstacle::CompactedDifferently).or(is_only_copy.then_some(Obstacle::OnlyCopy));
+        obstacle.filter(|_| have_restarted && Some(end_of(&own)) > longest)
     }
 }
 
