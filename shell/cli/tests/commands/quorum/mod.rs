@@ -264,6 +264,25 @@ fn a_backup_runs_at_new_addresses_beside_the_original() {
     }
 }
 
+#[test]
+fn one_node_from_a_backup_catches_up_with_the_running_cluster() {
+    let mut cluster = Cluster::filled();
+    (1..=3).for_each(|node| cluster.kill(node));
+    assert!(Command::new("cp").args(["-a", "3", "backup"]).current_dir(&*cluster.root).status().unwrap().success());
+    cluster.start_all();
+    cluster.ok(1, "topic create lakes --replication-factor 3");
+    cluster.produce();
+    cluster.wipe(3);
+    fs::rename(cluster.root.join("backup"), cluster.root.join("3")).unwrap();
+    cluster.start(3, &cluster.voters());
+    cluster.until(|| cluster.log(3).contains("this node runs on an older copy"));
+    cluster.await_health();
+    cluster.until(|| cluster.run(3, "cluster describe").is_ok_and(|text| text.contains("all in sync")));
+    cluster.kill(1);
+    cluster.await_records(3, 2 * RECORDS);
+    cluster.ok(3, "topic describe lakes");
+}
+
 /// Responds to the first request of each connection as a Kafka 3.8 controller does to ApiVersions 0: it has Vote 0 and Fetch 16.
 fn imitate_kafka(address: &str) {
     let listener = TcpListener::bind(address).unwrap();
