@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use tokio::time::Instant;
 use vltava_client::{
-    Config, Error, ErrorCode, NodeId, Overview, Partition, Quorum, QuorumReplica, Reassignment, Text, Topic,
+    Config, Error, ErrorCode, NodeId, Overview, Partition, Quorum, QuorumReplica, Reassignment, Text, Timestamp, Topic,
     TopicPartition,
 };
 
@@ -23,8 +23,7 @@ const VOTER_POLL: Duration = Duration::from_millis(200);
 
 /// Whether a node has stopped fetching the metadata log. The leader's own last fetch is the time of its response.
 pub fn is_silent(quorum: &Quorum, replica: &QuorumReplica) -> bool {
-    let leader = quorum.voters.iter().find(|voter| Some(voter.node) == quorum.leader);
-    let Some(now) = leader.and_then(|leader| leader.last_fetch) else { return false };
+    let Some(now) = leader_time(quorum) else { return false };
     replica.last_fetch.is_none_or(|at| now.0.saturating_sub(at.0) > SILENCE_MS_MAX)
 }
 
@@ -166,4 +165,9 @@ fn select(overview: &Overview, test: impl Fn(&Text, &Partition) -> bool) -> Vec<
     let topics = overview.topics.iter().filter(|topic| topic.error.is_ok());
     let partitions = topics.flat_map(|topic| topic.partitions.iter().map(move |it| (&topic.name, it)));
     partitions.filter(|(topic, it)| test(topic, it)).map(|(topic, it)| (topic.clone(), it.index)).collect()
+}
+
+/// The leader's clock when it described the quorum, which it reports as its own last fetch.
+pub fn leader_time(quorum: &Quorum) -> Option<Timestamp> {
+    quorum.voters.iter().find(|voter| Some(voter.node) == quorum.leader)?.last_fetch
 }

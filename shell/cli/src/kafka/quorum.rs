@@ -94,7 +94,7 @@ async fn describe(given: &Arguments, session: &Session) -> Result<(), CliError> 
     if leader.is_none() && !quorum.voters.is_empty() {
         return Err(CliError::failed("the metadata quorum has no leader: a majority of its voters must be running"));
     }
-    let now = leader.and_then(|leader| leader.last_fetch);
+    let now = operations::health::leader_time(&quorum);
     if given.has("replication") {
         return write_out(replication(&quorum, now.filter(|_| given.has("human-readable"))));
     }

@@ -84,9 +84,8 @@ async fn watch_quorum(session: &dyn AdminSession) -> Result<(Quorum, BTreeSet<No
 /// The voters that have caught up with the leader since `earlier` was described. A lag alone would not do, because the
 /// leader keeps reporting the last position of a voter that has stopped.
 pub(super) fn caught_up_since(earlier: &Quorum, later: &Quorum) -> BTreeSet<NodeId> {
-    let leader = earlier.voters.iter().find(|voter| Some(voter.node) == earlier.leader);
     // Timestamps of different leaders cannot be compared.
-    let since = leader.and_then(|leader| leader.last_fetch).filter(|_| earlier.epoch == later.epoch);
+    let since = crate::health::leader_time(earlier).filter(|_| earlier.epoch == later.epoch);
     let is_current =
         |voter: &&QuorumReplica| Some(voter.node) == later.leader || since.is_some() && voter.last_caught_up >= since;
     later.voters.iter().filter(is_current).map(|voter| voter.node).collect()

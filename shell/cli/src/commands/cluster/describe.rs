@@ -72,10 +72,11 @@ impl View {
     }
 
     fn text(&self) -> String {
-        let fenced = match self.fenced() {
+        let of_them = |count: usize, state: &str| match count {
             0 => String::new(),
-            count => format!(", {count} of them fenced"),
+            count => format!(", {count} of them {state}"),
         };
+        let fenced = of_them(self.fenced(), "fenced");
         let known = self.quorum.as_ref();
         let controller = self.controller.map_or_else(
             || {
@@ -85,10 +86,7 @@ impl View {
             },
             |id| format!("{id}{}", known.map_or(String::new(), |quorum| format!(", epoch {}", quorum.epoch))),
         );
-        let unresponsive = match self.snapshot.unresponsive.len() {
-            0 => String::new(),
-            count => format!(", {count} of them unresponsive"),
-        };
+        let unresponsive = of_them(self.snapshot.unresponsive.len(), "unresponsive");
         let mut text = format!(
             "cluster     {}\ncontroller  {controller}\nbrokers     {}{fenced}{unresponsive}\npartitions  {}{}\n",
             self.snapshot.roster.cluster_id,
@@ -134,9 +132,8 @@ impl View {
 fn voters(quorum: &Quorum) -> Table {
     let columns = ">node, role=QUORUM, >lag, +CAUGHT UP, directory, -end_offset, -last_caught_up";
     let mut table = Table::new(columns);
-    let leader = quorum.voters.iter().find(|voter| Some(voter.node) == quorum.leader);
     // Use the leader's clock, which the other replicas' timestamps come from.
-    let now = leader.and_then(|leader| leader.last_fetch);
+    let now = operations::health::leader_time(quorum);
     let mut add = |role: &str, known: &QuorumReplica| {
         let role = if Some(known.node) == quorum.leader { "leader" } else { role };
         let directory = (!known.directory.is_zero()).then(|| known.directory.to_string());

@@ -4,7 +4,7 @@ use super::probe::Prober;
 use super::{health, workload};
 use operations::conditions::Conditions;
 use operations::diagnosis::{Cluster, Evidence, Fault, Node};
-use operations::health::{Health, confirm_voters, moves};
+use operations::health::{Health, confirm_voters, leader_time, moves};
 use std::collections::BTreeMap;
 use terminal::error::CliError;
 use terminal::session::{Session, all};
@@ -79,6 +79,6 @@ async fn probe_brokers(
 
 /// The leader's own last fetch time is the time of its response.
 fn clock_skew_ms(quorum: &Quorum, before: Timestamp, after: Timestamp) -> Option<i64> {
-    let now = quorum.voters.iter().find(|voter| Some(voter.node) == quorum.leader)?.last_fetch?;
+    let now = leader_time(quorum)?;
     Some(if now < before { now.0 - before.0 } else { (now.0 - after.0).max(0) })
 }
