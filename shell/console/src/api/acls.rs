@@ -90,16 +90,9 @@ fn check_effective(acl: &Acl) -> Result<(), ApiError> {
 
 fn read(params: &Params, host: Text) -> Result<Acl, ApiError> {
     let (resource, name) = resource(params)?;
-    let pattern = if params.choice("pattern_type", &["LITERAL", "PREFIXED"])? == "LITERAL" {
-        AclPattern::Literal
-    } else {
-        AclPattern::Prefixed
-    };
-    let permission = if params.choice("permission", &["ALLOW", "DENY"])? == "ALLOW" {
-        AclPermission::Allow
-    } else {
-        AclPermission::Deny
-    };
+    let pattern = AclPattern::named(params.choice("pattern_type", &["LITERAL", "PREFIXED"])?);
+    let permission = AclPermission::named(params.choice("permission", &["ALLOW", "DENY"])?);
+    let (pattern, permission) = pattern.zip(permission).expect("each choice is a name");
     Ok(Acl {
         resource,
         name: name.into(),

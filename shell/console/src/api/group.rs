@@ -13,7 +13,7 @@ use operations::session::SHORT_TIMEOUT;
 use operations::text::task_ids;
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
-use vltava_client::{ErrorCode, GroupDescription, GroupType, MemberDescription, OffsetAt, Tasks, TopicPartition};
+use vltava_client::{ErrorCode, GroupDescription, GroupType, MemberDescription, Tasks, TopicPartition};
 
 /// The lag in seconds costs a fetch, so it is read for this many partitions, those with the most lag.
 const TIMED_PARTITIONS_MAX: usize = 64;
@@ -34,10 +34,7 @@ pub async fn describe(call: &Call) -> Outcome {
     let names = BTreeSet::from_iter(owners.keys().map(|(topic, _)| topic.clone()));
     let topics =
         call.client().overview_of(names.iter().cloned().collect()).await.doing("describing the group's topics")?.topics;
-    let (starts, ends) = tokio::join!(
-        lookup::offsets(call, &topics, OffsetAt::Earliest),
-        lookup::offsets(call, &topics, OffsetAt::Latest)
-    );
+    let (starts, ends) = lookup::bounds(call, &topics).await;
     let lag = |topic_partition: &TopicPartition| {
         let [start, end] = [&starts, &ends].map(|offsets| offsets.get(topic_partition).copied());
         positions.get(topic_partition)?.remaining(offsets.is_share, start, end)

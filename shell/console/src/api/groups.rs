@@ -9,7 +9,7 @@ use operations::names::CONSUMER_OFFSETS;
 use operations::session::all;
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
-use vltava_client::{ListedGroup, NodeId, OffsetAt, PartitionIndex, Text, Topic};
+use vltava_client::{ListedGroup, NodeId, PartitionIndex, Text, Topic};
 
 /// A group and its coordinator.
 type Listed = (NodeId, ListedGroup);
@@ -103,10 +103,7 @@ async fn positions(call: &Call, groups: &[Listed], topic: Option<&Text>) -> BTre
 }
 
 async fn summaries(call: &Call, topics: &[Topic], rows: &[(&ListedGroup, Option<Positions>)]) -> Value {
-    let (starts, ends) = tokio::join!(
-        lookup::offsets(call, topics, OffsetAt::Earliest),
-        lookup::offsets(call, topics, OffsetAt::Latest)
-    );
+    let (starts, ends) = lookup::bounds(call, topics).await;
     let summary = |(group, positions): &(&ListedGroup, Option<Positions>)| {
         let is_share = GroupOffsets::of_listed(group).is_share;
         let lags = positions

@@ -152,3 +152,8 @@ pub async fn from_each<T, F: Future<Output = Result<Vec<T>, Error>>>(
     operations::coordinators::gap(call, topic).await?.inspect(|gap| call.warn(gap));
     Ok(items)
 }
+
+/// The log start offsets and the end offsets.
+pub async fn bounds(call: &Call, topics: &[Topic]) -> (BTreeMap<TopicPartition, i64>, BTreeMap<TopicPartition, i64>) {
+    tokio::join!(offsets(call, topics, OffsetAt::Earliest), offsets(call, topics, OffsetAt::Latest))
+}
