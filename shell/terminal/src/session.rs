@@ -1,7 +1,7 @@
 //! The context of commands that connect to a cluster: common options, runtime, admin client and output format.
 
 use crate::error::{CliError, Kind, suggestion};
-use crate::output::{print, some};
+use crate::output::{print, some, write_out};
 use crate::profile::Access;
 use crate::progress::{self, Unit};
 use crate::table::{Table, printable};
@@ -287,9 +287,14 @@ impl Session {
         print(self.connection.json, json, text)
     }
 
+    /// Prints text that has no counterpart in JSON, and so nothing with `--json`.
+    pub fn print_text(&self, text: &str) -> Result<(), CliError> {
+        if self.connection.json { Ok(()) } else { write_out(text) }
+    }
+
     /// Prints a table, or the message `empty` if it has no rows.
     pub fn show(&self, table: &Table, empty: &str) -> Result<(), CliError> {
-        self.print(|| table.json(), || if table.is_empty() { format!("{empty}\n") } else { table.to_string() })
+        self.print(|| table.json(), || table.text_or(&format!("{empty}\n")))
     }
 
     /// Prints the result of a change or its dry run, given verbs such as `["delete", "deleted"]`.

@@ -1,5 +1,6 @@
 //! Renders rows as a text table that fits the terminal, or as JSON objects.
 
+use crate::output::joined;
 pub use operations::text::{count, count_as, printable, printable_lines, shortened, size};
 use serde_json::{Map, Value};
 use std::fmt;
@@ -50,6 +51,11 @@ impl Table {
 
     pub fn is_empty(&self) -> bool {
         self.rows.is_empty()
+    }
+
+    /// The table as text, or `empty` if it has no rows.
+    pub fn text_or(&self, empty: &str) -> String {
+        if self.is_empty() { empty.to_owned() } else { self.to_string() }
     }
 
     pub fn json(&self) -> Value {
@@ -118,9 +124,7 @@ fn pieces(text: &str, width: usize) -> Vec<String> {
 fn plain(kind: Kind, cell: &Value) -> String {
     match cell {
         Value::Number(bytes) if kind == Kind::Bytes => size(bytes.as_u64().unwrap_or(0)),
-        Value::Array(list) if !list.is_empty() => {
-            list.iter().map(|cell| plain(kind, cell)).collect::<Vec<_>>().join(",")
-        }
+        Value::Array(list) if !list.is_empty() => joined(list.iter().map(|cell| plain(kind, cell)), ","),
         Value::String(text) if !text.is_empty() || kind == Kind::OnlyText => printable(text),
         Value::Number(number) => number.to_string(),
         Value::Bool(is_so) => if *is_so { "yes" } else { "no" }.to_owned(),
@@ -134,6 +138,11 @@ impl fmt::Display for Table {
         let columns = terminal.size_checked().filter(|_| terminal.is_term()).map(|(_, columns)| usize::from(columns));
         f.write_str(&self.fit(columns))
     }
+}
+
+/// One line for each name and its value, with the values aligned at `width`.
+pub fn fields(width: usize, rows: &[(&str, String)]) -> String {
+    rows.iter().map(|(name, value)| format!("{name:<width$}{}\n", printable(value))).collect()
 }
 
 #[cfg(test)]

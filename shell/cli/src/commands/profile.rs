@@ -168,8 +168,7 @@ fn list(store: &Store) -> Result<(Value, String), CliError> {
         let (access, bootstrap) = loaded.ok().map(|profile| (profile.access.name(), profile.bootstrap)).unzip();
         table.row(json!([name, current.as_ref() == Some(&name), access, bootstrap]));
     }
-    let empty = "no profiles found; create one with `vltava profile create`\n";
-    Ok((table.json(), if table.is_empty() { empty.to_owned() } else { table.to_string() }))
+    Ok((table.json(), table.text_or("no profiles found; create one with `vltava profile create`\n")))
 }
 
 fn describe(store: &Store, name: &str) -> Result<(Value, String), CliError> {

@@ -194,8 +194,7 @@ impl List {
             table.row(json!([entity_label(entity), limits_label(limits)]));
         }
         let json = || quotas.iter().map(|(entity, limits)| json_of(entity, limits)).collect();
-        let empty = "no quotas found; add one with `vltava quota set`\n".to_owned();
-        session.print(json, || if quotas.is_empty() { empty } else { table.to_string() })
+        session.print(json, || table.text_or("no quotas found; add one with `vltava quota set`\n"))
     }
 }
 

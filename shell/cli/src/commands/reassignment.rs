@@ -9,7 +9,6 @@ use operations::reassignment_plan::{DEFAULT_RATE, Plan};
 use operations::text::duration;
 use serde_json::{Value, json};
 use terminal::error::CliError;
-use terminal::output::write_out;
 use terminal::session::Session;
 use terminal::table::{Table, count, size};
 
@@ -51,9 +50,7 @@ pub async fn run(
     if how.dry_run || has_nothing {
         return session.print(|| to_json(plan, how, None), || to_text(plan, how, usize::MAX));
     }
-    if !session.connection.json {
-        write_out(to_text(plan, how, SHOWN_MAX))?;
-    }
+    session.print_text(&to_text(plan, how, SHOWN_MAX))?;
     let outcome = plan.execute(session, snapshot, how.throttle).await?;
     session.print(|| to_json(plan, how, Some(&outcome)), || done(&outcome))
 }

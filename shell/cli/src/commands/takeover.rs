@@ -11,7 +11,7 @@ use server::inspect::{KafkaRejection, RETENTION_PAUSED, Settings, stored_setting
 use server::{Found, LastUser};
 use std::path::PathBuf;
 use terminal::error::CliError;
-use terminal::output::{print, shell_words, some};
+use terminal::output::{joined, print, shell_words, some};
 use terminal::table::{count, count_as, size};
 
 /// An empty file, so that only the environment configures the node.
@@ -264,7 +264,7 @@ impl Report {
         }
         self.blockers.extend(found.refuse_tiered().err());
         if !found.old_formats.is_empty() {
-            let topics = Vec::from_iter(found.old_formats.iter().cloned()).join(", ");
+            let topics = joined(&found.old_formats, ", ");
             self.blockers.push(format!(
                 "message formats from before Kafka 0.11 are not supported, but were found in {topics}: start \
                  Kafka, copy these topics to new ones and delete the originals"
@@ -318,7 +318,7 @@ impl Report {
             self.notes.push(format!(
                 "if an earlier release of Vltava has served the tiered topics {}, it has raised their log start offsets and KAFKA \
                  WILL DELETE THEIR REMOTE SEGMENTS: back up the remote storage first",
-                Vec::from_iter(found.tiered.iter().cloned()).join(", ")
+                joined(&found.tiered, ", ")
             ));
         }
         if self.in_zookeeper {

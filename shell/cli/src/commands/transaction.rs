@@ -8,7 +8,7 @@ use terminal::error::{CliError, suggestion};
 use terminal::output::{name, some};
 use terminal::selectors::{PartitionSelector, selected_partitions, span};
 use terminal::session::{DryRun, Session};
-use terminal::table::Table;
+use terminal::table::{Table, fields};
 use vltava_client::{
     ActiveProducer, ErrorCode, ListedTransaction, PartitionIndex, Text, Timestamp, TopicPartition, TransactionState,
 };
@@ -158,10 +158,7 @@ impl Describe {
                         .then(|| ("partitions", partition_names(&known.partitions).join(" "))),
                 );
                 let gap = if index > 0 { "\n" } else { "" };
-                let lines = lines
-                    .into_iter()
-                    .map(|(title, value)| format!("{title:<13}{}\n", terminal::table::printable(&value)));
-                format!("{gap}{}", lines.collect::<String>())
+                format!("{gap}{}", fields(13, &lines))
             };
             session.print(json, text)?;
         }
@@ -227,9 +224,9 @@ impl FindHanging {
             table.row(json!([name(partition), producer.id, producer.epoch, begin, age, format_duration(age)]));
         }
         session.show(&table, "no hanging transactions found")?;
-        if let Some(((topic, partition), producer)) = hanging.first().filter(|_| !session.connection.json) {
+        if let Some(((topic, partition), producer)) = hanging.first() {
             let how = format!("vltava transaction abort --partition {topic}:{partition} --producer {}", producer.id);
-            terminal::output::write_out(format!("\nto abort the first one, run `{how}`\n"))?;
+            session.print_text(&format!("\nto abort the first one, run `{how}`\n"))?;
         }
         Ok(())
     }

@@ -1,6 +1,6 @@
 //! `kafka-acls`: adds, removes and lists ACLs.
 
-use crate::commands::acl::operation;
+use crate::commands::acl::{matching, operation};
 use std::collections::{BTreeMap, BTreeSet};
 use terminal::error::CliError;
 use terminal::kafka::arguments::Rule::*;
@@ -245,10 +245,7 @@ async fn remove(given: &Arguments, session: &Session) -> Result<(), CliError> {
         }));
     }
     if !given.has("force") {
-        let mut found = BTreeSet::new();
-        for filter in &filters {
-            found.extend(session.request("listing ACLs", session.client.acls(filter.clone())).await?);
-        }
+        let found = matching(session, &filters).await?;
         // Kafka's exact text: scripts parse this output.
         print("Are you sure you want to remove ACLs from resource", found)?;
         write_out("(y/n)\n")?;
@@ -269,10 +266,7 @@ async fn list(given: &Arguments, session: &Session) -> Result<(), CliError> {
     if filters.is_empty() {
         filters.push(AclFilter::default());
     }
-    let mut found = BTreeSet::new();
-    for filter in filters {
-        found.extend(session.request("listing ACLs", session.client.acls(filter)).await?);
-    }
+    let found = matching(session, &filters).await?;
     let wanted = principals(given, "principal")?;
     if wanted.is_empty() {
         return print("Current ACLs for resource", found);

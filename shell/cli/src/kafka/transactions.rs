@@ -7,7 +7,7 @@ use terminal::error::{CliError, all_done};
 use terminal::kafka::arguments::Rule::*;
 use terminal::kafka::arguments::{Arguments, Syntax, Tool, whole_match};
 use terminal::kafka::connection::admin;
-use terminal::kafka::output::{joined, tabbed};
+use terminal::kafka::output::{joined, row, tabbed};
 use terminal::output::{name, write_out};
 use terminal::session::Session;
 use vltava_client::{ActiveProducer, NodeId, PartitionIndex, Text, TopicPartition};
@@ -72,21 +72,14 @@ async fn describe(given: &Arguments, session: &Session) -> Result<(), CliError> 
     let id = given.need("transactional-id")?;
     let missing = || CliError::missing(format!("transactional id `{id}` does not exist"));
     let state = known(session, id).await?.ok_or_else(missing)?;
-    let or_none = |number: Option<i64>| number.map_or("None".to_owned(), |number| number.to_string());
-    let row = vec![
-        coordinator(session, id).await?.to_string(),
-        id.to_owned(),
-        state.producer_id.to_string(),
-        state.producer_epoch.to_string(),
-        state.state,
-        state.timeout_ms.to_string(),
-        or_none(state.started_at.map(|at| at.0)),
-        or_none(state.started_at.map(age_ms)),
-        joined(state.partitions.iter().map(name), ","),
-    ];
+    let node = coordinator(session, id).await?;
+    let [started, age] = [state.started_at.map(|at| at.0), state.started_at.map(age_ms)].map(or_none);
+    let producer = row([&node, &id, &state.producer_id, &state.producer_epoch]);
+    let partitions = joined(state.partitions.iter().map(name), ",");
+    let transaction = row([&state.state, &state.timeout_ms, &started, &age, &partitions]);
     let titles = "CoordinatorId TransactionalId ProducerId ProducerEpoch TransactionState TransactionTimeoutMs \
                   CurrentTransactionStartTimeMs TransactionDurationMs TopicPartitions";
-    write_out(tabbed(titles, vec![row]))
+    write_out(tabbed(titles, vec![[producer, transaction].concat()]))
 }
 
 fn topic_partition(given: &Arguments) -> Result<TopicPartition, CliError> {
@@ -111,19 +104,13 @@ async fn producer_states(
 
 async fn describe_producers(given: &Arguments, session: &Session) -> Result<(), CliError> {
     let found = producer_states(given, session, vec![topic_partition(given)?]).await?;
-    let row = |(_, producer): (TopicPartition, ActiveProducer)| {
-        vec![
-            producer.id.to_string(),
-            producer.epoch.to_string(),
-            producer.coordinator_epoch.to_string(),
-            producer.last_sequence.to_string(),
-            producer.last_timestamp.0.to_string(),
-            producer.transaction_start.map_or("None".to_owned(), |offset| offset.0.to_string()),
-        ]
+    let cells = |(_, it): (TopicPartition, ActiveProducer)| {
+        let start = or_none(it.transaction_start.map(|offset| offset.0));
+        row([&it.id, &it.epoch, &it.coordinator_epoch, &it.last_sequence, &it.last_timestamp.0, &start])
     };
     let titles =
         "ProducerId ProducerEpoch LatestCoordinatorEpoch LastSequence LastTimestamp CurrentTransactionStartOffset";
-    write_out(tabbed(titles, found.into_iter().map(row).collect()))
+    write_out(tabbed(titles, found.into_iter().map(cells).collect()))
 }
 
 /// Selects the transaction by its start offset or its producer id.
@@ -165,18 +152,15 @@ async fn find(given: &Arguments, session: &Session) -> Result<(), CliError> {
     let minutes = given.number::<i64>("max-transaction-timeout")?.unwrap_or(15);
     let states = producer_states(given, session, partitions).await?;
     let hanging = hanging_among(session, states, minutes.saturating_mul(60_000)).await?;
-    let row = |((topic, index), producer): (TopicPartition, ActiveProducer)| {
-        vec![
-            topic.to_string(),
-            index.to_string(),
-            producer.id.to_string(),
-            producer.epoch.to_string(),
-            producer.coordinator_epoch.to_string(),
-            producer.transaction_start.map_or("None".to_owned(), |offset| offset.0.to_string()),
-            producer.last_timestamp.0.to_string(),
-            (age_ms(producer.last_timestamp) / 60_000).to_string(),
-        ]
+    let cells = |((topic, index), it): (TopicPartition, ActiveProducer)| {
+        let start = or_none(it.transaction_start.map(|offset| offset.0));
+        let minutes = age_ms(it.last_timestamp) / 60_000;
+        row([&topic, &index, &it.id, &it.epoch, &it.coordinator_epoch, &start, &it.last_timestamp.0, &minutes])
     };
     let titles = "Topic Partition ProducerId ProducerEpoch CoordinatorEpoch StartOffset LastTimestamp Duration(min)";
-    write_out(tabbed(titles, hanging.into_iter().map(row).collect()))
+    write_out(tabbed(titles, hanging.into_iter().map(cells).collect()))
+}
+
+fn or_none(number: Option<i64>) -> String {
+    number.map_or("None".to_owned(), |number| number.to_string())
 }

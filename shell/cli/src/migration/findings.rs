@@ -34,6 +34,14 @@ pub struct Finding {
     pub fix: String,
 }
 
+impl Finding {
+    /// Prefixes the message with the nodes or topics that it applies to.
+    fn about(self, noun: &str, names: &[impl std::fmt::Display]) -> Finding {
+        let plural = if names.len() == 1 { "" } else { "s" };
+        Finding { message: format!("{noun}{plural} {}: {}", listed(names).unwrap_or_default(), self.message), ..self }
+    }
+}
+
 impl Severity {
     pub fn name(self) -> &'static str {
         match self {
@@ -144,11 +152,7 @@ fn nodes(inventory: &Inventory) -> Vec<Finding> {
             }
         }
     }
-    let named = |(finding, ids): (Finding, Vec<NodeId>)| {
-        let noun = if ids.len() == 1 { "node" } else { "nodes" };
-        Finding { message: format!("{noun} {}: {}", listed(ids).unwrap_or_default(), finding.message), ..finding }
-    };
-    all.into_iter().map(named).chain(mixed_releases(inventory)).collect()
+    all.into_iter().map(|(finding, ids)| finding.about("node", &ids)).chain(mixed_releases(inventory)).collect()
 }
 
 fn of_node(report: &Report, has_kafka: bool, uses_zookeeper: bool) -> Vec<Finding> {
@@ -244,11 +248,7 @@ fn topic_differences(inventory: &Inventory) -> Vec<Finding> {
             all.entry(found).or_default().push(&topic.name);
         }
     }
-    let named = |(setting, topics): (Difference, Vec<&str>)| {
-        let (finding, noun) = (ignored_setting(&setting), if topics.len() == 1 { "topic" } else { "topics" });
-        Finding { message: format!("{noun} {}: {}", listed(topics).unwrap_or_default(), finding.message), ..finding }
-    };
-    all.into_iter().map(named).collect()
+    all.into_iter().map(|(setting, topics)| ignored_setting(&setting).about("topic", &topics)).collect()
 }
 
 fn min_isr(inventory: &Inventory) -> Vec<Finding> {

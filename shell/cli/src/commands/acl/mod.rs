@@ -241,11 +241,7 @@ impl Remove {
                 selected.iter().map(|rule| AclFilter { permission: None, host: host.clone(), ..rule.into() }).collect()
             }
         };
-        let mut rules = BTreeSet::new();
-        for filter in &filters {
-            rules.extend(session.request("listing ACLs", session.client.acls(filter.clone())).await?);
-        }
-        let mut rules = Vec::from_iter(rules);
+        let mut rules = Vec::from_iter(matching(session, &filters).await?);
         if rules.is_empty() {
             return Err(CliError::missing(format!("no matching ACL found for {user}: see `vltava acl list`")));
         }
@@ -262,6 +258,15 @@ fn subject(text: &str) -> Result<String, String> {
         true => Err("a subject in the default context is named without `:.:`".to_owned()),
         false => Ok(text.to_owned()),
     }
+}
+
+/// The ACLs that match any of the filters.
+pub async fn matching(session: &Session, filters: &[AclFilter]) -> Result<BTreeSet<Rule>, CliError> {
+    let mut rules = BTreeSet::new();
+    for filter in filters {
+        rules.extend(session.request("listing ACLs", session.client.acls(filter.clone())).await?);
+    }
+    Ok(rules)
 }
 
 #[cfg(test)]

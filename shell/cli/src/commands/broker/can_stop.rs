@@ -57,7 +57,7 @@ impl CanStop {
         let who = self.node.map_or("any one node".to_owned(), |node| format!("node {node}"));
         let may_stop = reasons.iter().all(|reason| self.allow_downtime && reason.is_downtime());
         let table = table(reasons);
-        let listed = if table.is_empty() { String::new() } else { table.to_string() };
+        let listed = table.text_or("");
         session.print(
             || json!({ "can_stop": may_stop, "reasons": table.json() }),
             || if may_stop { format!("{listed}{who} may be stopped\n") } else { listed.clone() },

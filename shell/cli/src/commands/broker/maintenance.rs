@@ -93,7 +93,7 @@ impl Start {
 
     fn report(&self, session: &Session, Attempt { is_granted, is_renewed, reasons }: &Attempt) -> Result<(), CliError> {
         let (node, table) = (self.node, table(reasons));
-        let mut text = if table.is_empty() { String::new() } else { table.to_string() };
+        let mut text = table.text_or("");
         let duration = jiff::SignedDuration::from_millis(self.duration);
         if *is_granted {
             text += &format!("node {node} is in maintenance for up to {duration:#}, and may be stopped\n");

@@ -8,7 +8,7 @@ use server::restore::{Depth, Restore, StoredPartition, StoredTopic, TopicState};
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use terminal::error::CliError;
-use terminal::output::{some, write_out};
+use terminal::output::{print, some};
 use terminal::session::{Connection, Session};
 use terminal::table::{Table, printable};
 use vltava_client::{ErrorCode, TopicId};
@@ -98,11 +98,7 @@ impl Deleted {
                 removed
             ]));
         }
-        write_out(match (self.json, table.is_empty()) {
-            (true, _) => format!("{}\n", table.json()),
-            (false, true) => "the bucket has no deleted topics or records\n".to_owned(),
-            (false, false) => table.to_string(),
-        })?;
+        print(self.json, || table.json(), || table.text_or("the bucket has no deleted topics or records\n"))?;
         if !unconfirmed.is_empty() {
             let names = some(unconfirmed.into_iter());
             eprintln!(

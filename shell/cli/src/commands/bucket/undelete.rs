@@ -7,6 +7,7 @@ use serde_json::json;
 use server::restore::{self, Damage, Depth, Restore, StoredPartition, StoredTopic, TopicState};
 use std::ops::Range;
 use terminal::error::CliError;
+use terminal::output::joined;
 use terminal::session::{Connection, DryRun, Session};
 use terminal::table::{Table, count, printable};
 use vltava_client::{
@@ -201,12 +202,7 @@ impl Request {
     ) -> Result<(), CliError> {
         let mut table = Table::new(">partition, >start, >end, damage");
         for (index, (offsets, damage)) in copied.iter().enumerate() {
-            table.row(json!([
-                index,
-                offsets.start.0,
-                offsets.end.0,
-                Vec::from_iter(damage.iter().map(|it| &*it.reason)).join("; ")
-            ]));
+            table.row(json!([index, offsets.start.0, offsets.end.0, joined(damage.iter().map(|it| &it.reason), "; ")]));
         }
         let verb = if self.mode.dry_run { "would create" } else { "created" };
         let deleted_at = match topic.state {
@@ -268,7 +264,7 @@ fn choose<'a>(
     }
     Err(CliError::failed(format!(
         "several topics had the name `{wanted}`; name one by its id: {}",
-        Vec::from_iter(candidates.iter().map(|(topic, _)| describe(topic, exists(topic)))).join(", ")
+        joined(candidates.iter().map(|(topic, _)| describe(topic, exists(topic))), ", ")
     )))
 }
 

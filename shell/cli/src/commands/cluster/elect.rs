@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 use terminal::error::{CliError, all_done};
-use terminal::output::{name, some, write_out};
+use terminal::output::{name, some};
 use terminal::selectors::{PartitionSelector, selected_partitions};
 use terminal::session::{DryRun, Session};
 use terminal::table::count;
@@ -92,7 +92,7 @@ impl ElectLeaders {
         {
             eprintln!("note: if the cluster has a bucket, the lost offsets that were uploaded may return from there");
         }
-        if session.connection.json { Ok(()) } else { write_out(plans.iter().map(describe).collect::<String>()) }
+        session.print_text(&plans.iter().map(describe).collect::<String>())
     }
 
     /// Whether the partition was selected by its number.

@@ -5,6 +5,7 @@ use clap::Args;
 use serde_json::json;
 use std::time::{Duration, Instant};
 use terminal::error::CliError;
+use terminal::output::joined;
 use terminal::session::Session;
 use vltava_client::{ConfigChange, Error, NodeId, Resource, Text};
 
@@ -41,12 +42,8 @@ impl MoveMetadata {
             (false, false) => "quorum",
         };
         let change = vec![(Text::from_static(HOME), ConfigChange::Set(Text::from_static(home)))];
-        session
-            .request(
-                "migrating the metadata",
-                session.client.alter_configs(Resource::Broker(Text::default()), change, false),
-            )
-            .await?;
+        let request = session.client.alter_configs(Resource::Broker(Text::default()), change, false);
+        session.request("migrating the metadata", request).await?;
         let voters = self.wait_for_migration(session).await?;
         let text = || match (home, &voters) {
             ("zookeeper", _) => "the metadata is in ZooKeeper again\n".to_owned(),
@@ -58,7 +55,7 @@ impl MoveMetadata {
             (_, voters) => format!(
                 "the metadata is in the KRaft quorum; voters: {}\nKeep ZooKeeper running until `--final`. To \
                  roll back, run `vltava cluster move-metadata --back`\n",
-                voters.iter().map(NodeId::to_string).collect::<Vec<_>>().join(", ")
+                joined(voters, ", ")
             ),
         };
         session.print(|| json!({ "home": home, "voters": voters.iter().map(|node| node.0).collect::<Vec<_>>() }), text)

@@ -132,7 +132,7 @@ fn partitions(plan: &Recovery<LocalDisk>, fate: PartitionFate) -> Vec<&str> {
     plan.partitions.iter().filter(|(_, own)| *own == fate).map(|(name, _)| name.as_str()).collect()
 }
 
-fn list(items: impl IntoIterator<Item = impl ToString>) -> String {
+pub(super) fn list(items: impl IntoIterator<Item = impl ToString>) -> String {
     let items: Vec<String> = items.into_iter().map(|item| item.to_string()).collect();
     if items.is_empty() { "none".to_owned() } else { items.join(", ") }
 }

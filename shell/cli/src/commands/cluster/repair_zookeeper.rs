@@ -1,5 +1,6 @@
 //! `vltava cluster repair-zookeeper`: writes the metadata that a restored ZooKeeper lacks back to it.
 
+use super::recover::list;
 use crate::commands::serve::read_config;
 use clap::Args;
 use serde_json::{Value, json};
@@ -85,7 +86,6 @@ impl RepairZookeeper {
 }
 
 fn to_text(plan: &Plan, is_applied: bool) -> String {
-    let list = |topics: &[String]| if topics.is_empty() { "none".to_owned() } else { topics.join(", ") };
     let mut lines = vec![
         format!("the log in ZooKeeper ends at offset {}", plan.zookeeper_offset),
         match plan.local_offset {

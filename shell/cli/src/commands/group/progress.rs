@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use terminal::error::CliError;
 use terminal::output::joined;
 use terminal::session::Session;
-use terminal::table::{Table, printable};
+use terminal::table::{Table, fields};
 use vltava_client::{
     GroupDescription, GroupType, MemberDescription, NodeId, Offset, OffsetAt, Tasks, Text, TopicPartition,
 };
@@ -173,7 +173,7 @@ impl Progress {
     pub fn text(&self) -> String {
         let Progress { group, coordinator, .. } = self;
         let epochs = group.epoch.zip(group.assignment_epoch);
-        let fields = [
+        let rows = [
             ("group", Some(group.id.clone())),
             ("type", Some(group.group_type.name().to_owned())),
             ("state", Some(group.state.clone())),
@@ -184,8 +184,8 @@ impl Progress {
             ("members", Some(group.members.len().to_string())),
             ("lag", Some(format!("{}{}", if self.is_lag_complete() { "" } else { "at least " }, self.lag()))),
         ];
-        let line = |(name, value): (&str, Option<String>)| Some(format!("{name:<13}{}\n", printable(&value?)));
-        let mut text: String = fields.into_iter().filter_map(line).collect();
+        let known = Vec::from_iter(rows.into_iter().filter_map(|(name, value)| Some((name, value?))));
+        let mut text = fields(13, &known);
         for table in [self.partitions(), self.members(), self.subtopologies()].iter().filter(|table| !table.is_empty())
         {
             text.push_str(&format!("\n{table}"));

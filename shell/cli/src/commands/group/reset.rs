@@ -145,7 +145,7 @@ impl Reset {
                 (false, true) => format!("set {offsets} of group {group}"),
                 (false, false) => format!("dry run: add --execute to set {offsets}"),
             };
-            format!("{notes}{}{end}\n", if plan.is_empty() { String::new() } else { table.to_string() })
+            format!("{notes}{}{end}\n", table.text_or(""))
         };
         let json = || json!({ "group": self.group, "done": self.execute, "notes": notes, "partitions": table.json() });
         session.print(json, text)

@@ -7,7 +7,7 @@ use operations::mirror::{self, Finding, Report, Spec};
 use serde_json::json;
 use std::path::PathBuf;
 use terminal::error::CliError;
-use terminal::output::{some, write_out};
+use terminal::output::some;
 use terminal::selectors::moment;
 use terminal::session::{DryRun, Session};
 use terminal::table::{count, size};
@@ -98,8 +98,8 @@ impl Create {
                 "any diverged records would be saved and removed, and a compacted topic with some copied again";
             report.warnings.extend(self.mode.dry_run.then(|| Finding { message: message.to_owned(), ..diverged }));
         }
-        if !session.connection.json && report.brokers > 0 {
-            write_out(inventory(&report))?;
+        if report.brokers > 0 {
+            session.print_text(&inventory(&report))?;
         }
         accept(session, link, &report, "created")?;
         let spec = Spec { cluster_id: report.cluster_id.clone(), copies_schemas: report.schemas.is_some(), ..spec };
@@ -117,9 +117,7 @@ impl Create {
                 session.warn(&format!("the link exists, and its topics are read-only here: continue with `{command}`"));
             })?;
             json["set_aside"] = outcome.json();
-            if !session.connection.json {
-                write_out(outcome.text())?;
-            }
+            session.print_text(&outcome.text())?;
         }
         session.report_change(self.mode, ["create", "created"], &format!("link {link}"), json)
     }

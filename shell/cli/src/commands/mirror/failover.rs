@@ -5,7 +5,6 @@ use clap::Args;
 use operations::mirror::{self, FailoverPlan, PartitionLoss, Promotion};
 use serde_json::{Value, json};
 use terminal::error::CliError;
-use terminal::output::write_out;
 use terminal::session::{DryRun, Session};
 use terminal::table::{Table, count};
 
@@ -73,9 +72,7 @@ impl Failover {
         plan.warnings.push(EXTERNAL_POSITIONS.to_owned());
         json["partitions"] = plan.partitions.iter().map(to_json).collect();
         json["warnings"] = json!(plan.warnings);
-        if !session.connection.json {
-            write_out(losses(&plan.partitions) + &lines("warning", &plan.warnings))?;
-        }
+        session.print_text(&(losses(&plan.partitions) + &lines("warning", &plan.warnings)))?;
         if self.mode.dry_run {
             return session
                 .print(|| json, || format!("would fail over {}\n", count(plan.partitions.len(), "partition")));

@@ -126,5 +126,5 @@ fn lines(label: &str, messages: &[String]) -> String {
 
 /// Aligned names and values.
 fn fields(rows: &[(&str, String)]) -> String {
-    rows.iter().map(|(name, value)| format!("{name:<16}{}\n", printable(value))).collect()
+    terminal::table::fields(16, rows)
 }

@@ -5,7 +5,6 @@ use clap::Args;
 use operations::mirror::{self, Promotion, SampleCheck};
 use serde_json::json;
 use terminal::error::CliError;
-use terminal::output::write_out;
 use terminal::session::{DryRun, Session};
 use terminal::table::count;
 
@@ -69,9 +68,7 @@ impl Promote {
             let unread = found.unread.map(|it| format!("{it}. They are beyond the topic's retention"));
             eprint!("{}", lines("warning", unread.as_slice()));
             let check = found.sample_check;
-            if !session.connection.json {
-                write_out(coverage(link, check))?;
-            }
+            session.print_text(&coverage(link, check))?;
             let what = format!("{} of link {link}: restart the clients on this cluster", count(topics.len(), "topic"));
             return session.report_change(
                 APPLIED,

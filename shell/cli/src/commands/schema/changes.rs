@@ -7,6 +7,7 @@ use operations::schemas::{Error, Verdict, Version};
 use serde_json::json;
 use std::path::PathBuf;
 use terminal::error::{CliError, Kind};
+use terminal::output::joined;
 use terminal::session::DryRun;
 use terminal::table::printable;
 
@@ -122,7 +123,7 @@ impl Delete {
         let (subject, dry_run) = (&self.subject, self.mode.dry_run);
         let versions = if dry_run { self.affected(context).await } else { self.delete(context).await };
         let versions = context.of_subject("deleting", subject, versions).await?;
-        let numbers = versions.iter().map(i32::to_string).collect::<Vec<_>>().join(", ");
+        let numbers = joined(&versions, ", ");
         let verb = match (dry_run, self.permanent) {
             (true, true) => "would permanently delete",
             (true, false) => "would soft-delete",

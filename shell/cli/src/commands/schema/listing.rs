@@ -58,8 +58,7 @@ impl List {
         for subject in &all {
             table.row(json!([subject, !live.contains(subject)]));
         }
-        let empty = "no subjects found; add one with `vltava schema register`\n";
-        context.print(|| table.json(), || if table.is_empty() { empty.to_owned() } else { table.to_string() })
+        context.print(|| table.json(), || table.text_or("no subjects found; add one with `vltava schema register`\n"))
     }
 }
 

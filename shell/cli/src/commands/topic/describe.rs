@@ -38,8 +38,8 @@ pub struct Describe {
 impl Describe {
     pub async fn run(&self, session: &Session) -> Result<(), CliError> {
         for (index, name) in self.topics.iter().enumerate() {
-            if index > 0 && !session.connection.json {
-                terminal::output::write_out("\n")?;
+            if index > 0 {
+                session.print_text("\n")?;
             }
             self.describe(session, name).await?;
         }

@@ -7,7 +7,7 @@ use terminal::error::CliError;
 use terminal::output::grouped;
 use terminal::session::{DryRun, Session};
 use terminal::table::count;
-use vltava_client::{ConfigChange, NodeId, Resource, Text, Topic, TopicPartition};
+use vltava_client::{Config, ConfigChange, NodeId, Resource, Text, Topic, TopicPartition};
 
 const ENABLE: &str = "remote.storage.enable";
 const RECALL: &str = "vltava.remote.recall.on.disable";
@@ -68,11 +68,7 @@ impl Recall {
     async fn disable(&self, session: &Session, name: &Text) -> Result<bool, CliError> {
         let (resource, doing) = (Resource::Topic(name.clone()), format!("disabling tiered storage for topic `{name}`"));
         let configs = session.request(doing.clone(), session.client.configs(resource.clone())).await?;
-        let is_true = |name: &str| {
-            configs
-                .iter()
-                .any(|it| it.name == name && it.value.as_deref().is_some_and(|it| it.eq_ignore_ascii_case("true")))
-        };
+        let is_true = |name: &str| Config::value_of(&configs, name).is_some_and(|it| it.eq_ignore_ascii_case("true"));
         let delete = |name| (Text::from_static(name), ConfigChange::Delete);
         let alter = |changes| {
             session.request(doing.clone(), session.client.alter_configs(resource.clone(), changes, self.mode.dry_run))
@@ -121,7 +117,7 @@ async fn remaining(session: &Session, node: NodeId, partitions: &[TopicPartition
     for name in names {
         let configs =
             session.request(doing(), session.client.configs_from(node, Resource::Topic(name.clone()))).await?;
-        if configs.iter().any(|config| config.name == ENABLE && config.value.as_deref() == Some("true")) {
+        if Config::value_of(&configs, ENABLE) == Some("true") {
             return Ok(Some(format!("has not seen the change of topic {name} yet")));
         }
     }

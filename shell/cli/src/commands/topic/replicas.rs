@@ -7,7 +7,7 @@ use clap::Args;
 use operations::reassignment_plan::{Plan, check_known, notes};
 use std::collections::BTreeSet;
 use terminal::error::CliError;
-use terminal::output::{name, some};
+use terminal::output::{joined, name, some};
 use terminal::selectors::PartitionSelector;
 use terminal::session::Session;
 use vltava_client::{NodeId, PartitionIndex, Text, TopicPartition};
@@ -42,7 +42,7 @@ impl SetReplicas {
         let snapshot = ClusterSnapshot::take_with_controller(session).await?;
         self.brokers.iter().try_for_each(|id| check_known(&snapshot, NodeId(*id)))?;
         let moves = self.moves(&snapshot, &selected);
-        let brokers = Vec::from_iter(self.brokers.iter().map(i32::to_string)).join(",");
+        let brokers = joined(&self.brokers, ",");
         let title = format!("move {} to brokers {brokers}", some(selected.iter().map(name)));
         if let Some(obstacle) = obstacle(&snapshot, &selected, &moves) {
             return Err(CliError::failed(format!("cannot {title}: {obstacle}")));

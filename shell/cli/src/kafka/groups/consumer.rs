@@ -2,7 +2,7 @@
 
 use super::reset::{self, SCENARIOS};
 use super::{
-    CONSUMER, choices, connect, coordinator, delete_group, delete_offsets, only_group, or_dash, scopes, type_title,
+    CONSUMER, StateTable, choices, connect, delete_group, delete_offsets, only_group, or_dash, scopes, type_title,
 };
 use crate::commands::group::progress::{Progress, assignment_text};
 use std::collections::{BTreeMap, BTreeSet};
@@ -16,6 +16,9 @@ use terminal::selectors::selected_partitions;
 use terminal::session::Session;
 use terminal::table::printable;
 use vltava_client::GroupDescription;
+
+const STATE: StateTable =
+    StateTable { gap: "  ", assignor: Some(20), state: 20, epoch: 15, target: ("TARGET-ASSIGNMENT-EPOCH", 25) };
 
 pub const TOOL: Tool = Tool {
     name: "kafka-consumer-groups",
@@ -95,29 +98,12 @@ async fn describe(given: &Arguments, session: &Session, names: &BTreeSet<String>
             _ => notice!("\nWarning: Consumer group '{}' is rebalancing.", printable(name)),
         }
         write_out(match given.among("state members").next() {
-            Some("state") => state(session, &group, is_verbose).await?,
+            Some("state") => format!("\n{}", STATE.text(session, &group, is_verbose).await?),
             Some(_) => members(&group, is_verbose),
             None => offsets(session, group, is_verbose).await?,
         })?;
     }
     Ok(())
-}
-
-async fn state(session: &Session, group: &GroupDescription, is_verbose: bool) -> Result<String, CliError> {
-    let layout = [
-        ("GROUP", Some(15)),
-        ("COORDINATOR (ID)", Some(25)),
-        ("ASSIGNMENT-STRATEGY", Some(20)),
-        ("STATE", Some(20)),
-        ("GROUP-EPOCH", is_verbose.then_some(15)),
-        ("TARGET-ASSIGNMENT-EPOCH", is_verbose.then_some(25)),
-        ("#MEMBERS", Some(0)),
-    ];
-    let (coordinator, assignor) = (coordinator(session, group, "  ").await?, or_dash(Some(&group.assignor)));
-    let [epoch, assignment_epoch] = [group.epoch, group.assignment_epoch].map(or_dash);
-    let cells =
-        row([&group.id, &coordinator, &assignor, &group.state, &epoch, &assignment_epoch, &group.members.len()]);
-    Ok(format!("\n{}", columns(&layout, vec![cells])))
 }
 
 async fn offsets(session: &Session, group: GroupDescription, is_verbose: bool) -> Result<String, CliError> {

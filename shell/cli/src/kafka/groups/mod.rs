@@ -205,3 +205,31 @@ async fn delete_offsets(session: &Session, name: &str, partitions: Vec<TopicPart
     write_out(format!("\n{}", columns(&[("TOPIC", Some(15)), ("PARTITION", Some(10)), ("STATUS", Some(15))], rows)))?;
     if failed == 0 { Ok(()) } else { Err(CliError::failed(format!("{failed} offsets were not deleted"))) }
 }
+
+/// How the table of `--describe --state` differs between Kafka's tools. The numbers are minimum widths.
+struct StateTable {
+    /// What separates the coordinator's address from its id.
+    gap: &'static str,
+    assignor: Option<usize>,
+    state: usize,
+    epoch: usize,
+    target: (&'static str, usize),
+}
+
+impl StateTable {
+    async fn text(&self, session: &Session, group: &GroupDescription, is_verbose: bool) -> Result<String, CliError> {
+        let layout = [
+            ("GROUP", Some(15)),
+            ("COORDINATOR (ID)", Some(25)),
+            ("ASSIGNMENT-STRATEGY", self.assignor),
+            ("STATE", Some(self.state)),
+            ("GROUP-EPOCH", is_verbose.then_some(self.epoch)),
+            (self.target.0, is_verbose.then_some(self.target.1)),
+            ("#MEMBERS", Some(0)),
+        ];
+        let (coordinator, assignor) = (coordinator(session, group, self.gap).await?, or_dash(Some(&group.assignor)));
+        let [epoch, target] = [group.epoch, group.assignment_epoch].map(or_dash);
+        let cells = row([&group.id, &coordinator, &assignor, &group.state, &epoch, &target, &group.members.len()]);
+        Ok(columns(&layout, vec![cells]))
+    }
+}

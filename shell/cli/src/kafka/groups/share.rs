@@ -1,6 +1,6 @@
 //! `kafka-share-groups`: lists, describes and deletes share groups and their start offsets.
 
-use super::{SHARE, connect, coordinator, delete_group, only_group, or_dash, reset};
+use super::{SHARE, StateTable, connect, delete_group, only_group, or_dash, reset};
 use crate::commands::group::progress::assignment_text;
 use std::collections::BTreeSet;
 use terminal::error::CliError;
@@ -14,6 +14,9 @@ use terminal::table::printable;
 use vltava_client::{GroupDescription, Text};
 
 const SCENARIOS: &str = "to-earliest to-latest to-datetime";
+
+const STATE: StateTable =
+    StateTable { gap: "  ", assignor: None, state: 15, epoch: 12, target: ("ASSIGNMENT-EPOCH", 17) };
 
 pub const TOOL: Tool = Tool {
     name: "kafka-share-groups",
@@ -71,27 +74,12 @@ async fn describe(given: &Arguments, session: &Session, names: &BTreeSet<String>
             notice!("\nShare group '{}' has no active members.", printable(name));
         }
         write_out(match view {
-            Some("state") => state(session, &group, is_verbose).await?,
+            Some("state") => format!("\n{}", STATE.text(session, &group, is_verbose).await?),
             Some(_) => members(group, is_verbose),
             None => offsets(session, name, is_verbose).await?,
         })?;
     }
     Ok(())
-}
-
-async fn state(session: &Session, group: &GroupDescription, is_verbose: bool) -> Result<String, CliError> {
-    let layout = [
-        ("GROUP", Some(15)),
-        ("COORDINATOR (ID)", Some(25)),
-        ("STATE", Some(15)),
-        ("GROUP-EPOCH", is_verbose.then_some(12)),
-        ("ASSIGNMENT-EPOCH", is_verbose.then_some(17)),
-        ("#MEMBERS", Some(0)),
-    ];
-    let coordinator = coordinator(session, group, "  ").await?;
-    let [epoch, assignment_epoch] = [group.epoch, group.assignment_epoch].map(or_dash);
-    let cells = row([&group.id, &coordinator, &group.state, &epoch, &assignment_epoch, &group.members.len()]);
-    Ok(format!("\n{}", columns(&layout, vec![cells])))
 }
 
 fn members(mut group: GroupDescription, is_verbose: bool) -> String {

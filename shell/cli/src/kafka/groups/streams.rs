@@ -4,7 +4,7 @@
 //! group, no topic is deleted after a failed reset, and `--input-topic` is refused with `--all-input-topics`.
 
 use super::reset::{self, SCENARIOS};
-use super::{STREAMS, connect, coordinator, delete_group, delete_offsets, only_group, or_dash, scopes};
+use super::{STREAMS, StateTable, connect, delete_group, delete_offsets, only_group, or_dash, scopes};
 use crate::commands::group::offsets::GroupOffsets;
 use crate::commands::group::progress::Progress;
 use std::collections::BTreeSet;
@@ -18,6 +18,9 @@ use terminal::selectors::selected_partitions;
 use terminal::session::Session;
 use terminal::table::printable;
 use vltava_client::{ErrorCode, GroupDescription, OffsetAt, Subtopology, Tasks, Text, TopicPartition};
+
+const STATE: StateTable =
+    StateTable { gap: " ", assignor: None, state: 25, epoch: 15, target: ("TARGET-ASSIGNMENT-EPOCH", 25) };
 
 pub const TOOL: Tool = Tool {
     name: "kafka-streams-groups",
@@ -80,30 +83,15 @@ async fn describe(given: &Arguments, session: &Session, names: &BTreeSet<String>
         match given.among("state members").next() {
             // Kafka's tool prints this to standard output, and succeeds.
             Some("state") if group.members.is_empty() => {
-                write_out(format!("\nError: {empty}\n{}", state(session, &group, is_verbose).await?))?;
+                write_out(format!("\nError: {empty}\n{}", STATE.text(session, &group, is_verbose).await?))?;
             }
-            Some("state") => write_out(state(session, &group, is_verbose).await?)?,
+            Some("state") => write_out(STATE.text(session, &group, is_verbose).await?)?,
             _ if group.members.is_empty() => notice!("{empty} `vltava group describe` shows its offsets."),
             Some(_) => write_out(members(&group, is_verbose))?,
             None => write_out(offsets(session, group, is_verbose).await?)?,
         }
     }
     Ok(())
-}
-
-async fn state(session: &Session, group: &GroupDescription, is_verbose: bool) -> Result<String, CliError> {
-    let layout = [
-        ("GROUP", Some(15)),
-        ("COORDINATOR (ID)", Some(25)),
-        ("STATE", Some(25)),
-        ("GROUP-EPOCH", is_verbose.then_some(15)),
-        ("TARGET-ASSIGNMENT-EPOCH", is_verbose.then_some(25)),
-        ("#MEMBERS", Some(0)),
-    ];
-    let coordinator = coordinator(session, group, " ").await?;
-    let [epoch, assignment_epoch] = [group.epoch, group.assignment_epoch].map(or_dash);
-    let cells = row([&group.id, &coordinator, &group.state, &epoch, &assignment_epoch, &group.members.len()]);
-    Ok(columns(&layout, vec![cells]))
 }
 
 fn members(group: &GroupDescription, is_verbose: bool) -> String {
