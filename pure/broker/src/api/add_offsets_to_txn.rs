@@ -40,6 +40,5 @@ pub(crate) fn start(shard: &mut Shard, request: Request, body: AddOffsetsToTxnRe
 }
 
 fn respond(shard: &mut Shard, request: &Request, error_code: ErrorCode) -> Step {
-    shard.context.metrics.error(request.key, error_code);
-    request.reply(&AddOffsetsToTxnResponse { error_code, ..Default::default() })
+    request.reply_counted(shard, error_code, &AddOffsetsToTxnResponse { error_code, ..Default::default() })
 }

@@ -141,9 +141,8 @@ fn for_brokers(shard: &mut Shard, request: Request, transactions: Vec<AddPartiti
         };
         let results_by_transaction: Vec<_> = transactions.into_iter().zip(unknown).zip(outcomes).map(one).collect();
         let topics = results_by_transaction.iter().flat_map(|result| &result.topic_results);
-        for part in topics.flat_map(|topic| &topic.results_by_partition) {
-            shard.context.metrics.error(request.key, ErrorCode(part.partition_error_code));
-        }
+        let parts = topics.flat_map(|topic| &topic.results_by_partition);
+        request.count_errors(shard, parts.map(|part| ErrorCode(part.partition_error_code)));
         request.reply(&AddPartitionsToTxnResponse { results_by_transaction, ..Default::default() })
     })
 }

@@ -17,7 +17,6 @@ pub(crate) fn start(_: &mut Shard, request: Request, body: AllocateProducerIdsRe
             },
             other => AllocateProducerIdsResponse { error_code: other.into_failure().0, ..Default::default() },
         };
-        shard.context.metrics.error(request.key, response.error_code);
-        request.reply(&response)
+        request.reply_counted(shard, response.error_code, &response)
     })
 }

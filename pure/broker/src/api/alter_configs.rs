@@ -218,9 +218,7 @@ fn alter(
     let (done, changes) = preprocess(shard, &request, requested, validate_only);
     let mut respond = move |shard: &mut Shard, mut entries: Vec<ResourceResult>| {
         entries.sort_by_cached_key(|it| position(it.kind, &it.name));
-        for entry in &entries {
-            shard.context.metrics.error(request.key, entry.error_code);
-        }
+        request.count_errors(shard, entries.iter().map(|entry| entry.error_code));
         reply(&request, entries)
     };
     let resources: Vec<Resource> = changes.iter().map(|(resource, _)| resource.clone()).collect();

@@ -26,8 +26,7 @@ pub(crate) fn start(shard: &mut Shard, request: Request, body: AlterMaintenanceR
             }
             other => (response.error_code, response.error_message) = other.into_response_error(),
         }
-        shard.context.metrics.error(request.key, response.error_code);
-        request.reply(&response)
+        request.reply_counted(shard, response.error_code, &response)
     })
 }
 

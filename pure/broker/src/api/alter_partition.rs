@@ -5,8 +5,9 @@
 
 use super::metadata::ids;
 use super::{Outcome, Request, Shard, ShardOp, Step};
+use crate::coordinators::runs;
 use ::metadata::controller::{Command, IsrChange, PartitionState, Reply};
-use types::{ErrorCode, LeaderEpoch, NodeId, PartitionIndex, TopicId, TopicPartition};
+use types::{ErrorCode, LeaderEpoch, NodeId, PartitionIndex, TopicPartition};
 use wire::alter_partition_request::PartitionData as RequestPartition;
 use wire::alter_partition_response::{PartitionData, TopicData};
 use wire::{AlterPartitionRequest, AlterPartitionResponse};
@@ -18,12 +19,8 @@ pub(crate) fn start(_: &mut Shard, request: Request, body: AlterPartitionRequest
             change(partition, part)
         })
     });
-    let command = Command::AlterPartition {
-        broker: NodeId(body.broker_id),
-        epoch: body.broker_epoch,
-        partitions: changes.collect(),
-    };
-    let shard_op = ShardOp::controller(command);
+    let (broker, epoch) = (NodeId(body.broker_id), body.broker_epoch);
+    let shard_op = ShardOp::controller(Command::AlterPartition { broker, epoch, partitions: changes.collect() });
     Step::one(shard_op, move |shard, outcome| {
         let response = match outcome {
             Outcome::Controller(Reply::AlterPartition(Ok(results))) => {
@@ -31,8 +28,7 @@ pub(crate) fn start(_: &mut Shard, request: Request, body: AlterPartitionRequest
             }
             other => AlterPartitionResponse { error_code: other.into_failure().0, ..Default::default() },
         };
-        shard.context.metrics.error(request.key, response.error_code);
-        request.reply(&response)
+        request.reply_counted(shard, response.error_code, &response)
     })
 }
 
@@ -51,26 +47,18 @@ fn change(partition: TopicPartition, part: &RequestPartition) -> IsrChange {
 }
 
 fn by_topic(results: Vec<(TopicPartition, Result<PartitionState, ErrorCode>)>) -> Vec<TopicData> {
-    let mut topics: Vec<(TopicId, Vec<PartitionData>)> = Vec::new();
-    for (partition, result) in results {
-        let data = match result {
-            Ok(altered) => PartitionData {
-                partition_index: partition.partition.0,
-                leader_id: altered.leader.map_or(-1, |leader| leader.0),
-                leader_epoch: altered.leader_epoch.0,
-                isr: ids(&altered.isr),
-                leader_recovery_state: i8::from(altered.recovering),
-                partition_epoch: altered.partition_epoch,
-                ..Default::default()
-            },
-            Err(error_code) => {
-                PartitionData { partition_index: partition.partition.0, error_code, ..Default::default() }
-            }
-        };
-        match topics.last_mut() {
-            Some((topic, list)) if *topic == partition.topic => list.push(data),
-            Some(_) | None => topics.push((partition.topic, vec![data])),
-        }
-    }
+    let data = |partition_index, result: Result<PartitionState, ErrorCode>| match result {
+        Ok(altered) => PartitionData {
+            partition_index,
+            leader_id: altered.leader.map_or(-1, |leader| leader.0),
+            leader_epoch: altered.leader_epoch.0,
+            isr: ids(&altered.isr),
+            leader_recovery_state: i8::from(altered.recovering),
+            partition_epoch: altered.partition_epoch,
+            ..Default::default()
+        },
+        Err(error_code) => PartitionData { partition_index, error_code, ..Default::default() },
+    };
+    let topics = runs(results.into_iter().map(|(at, result)| (at.topic, data(at.partition.0, result))));
     topics.into_iter().map(|(topic_id, partitions)| TopicData { topic_id, partitions, ..Default::default() }).collect()
 }

@@ -41,8 +41,7 @@ pub(crate) fn start(shard: &mut Shard, request: Request, body: AlterPartitionRea
             Outcome::Controller(Reply::AlterPartitionReassignments(results)) => response.responses = by_topic(results),
             other => (response.error_code, response.error_message) = other.into_response_error(),
         }
-        shard.context.metrics.error(request.key, response.error_code);
-        request.reply(&response)
+        request.reply_counted(shard, response.error_code, &response)
     })
 }
 

@@ -4,7 +4,7 @@
 //! not here fails, but its directory is remembered for a later reassignment.
 
 use super::authorization::Caller;
-use super::{Outcome, PartitionOp, Request, Shard, ShardOp, Step};
+use super::{PartitionOp, Request, Shard, ShardOp, Step};
 use ::metadata::acl::Operation;
 use std::collections::BTreeMap;
 use types::{ErrorCode, PartitionIndex, Text, Uuid};
@@ -42,10 +42,7 @@ pub(crate) fn start(shard: &mut Shard, request: Request, body: AlterReplicaLogDi
     Step::all(shard_ops, move |shard, outcomes| {
         let mut topics: BTreeMap<Text, Vec<AlterReplicaLogDirPartitionResult>> = BTreeMap::new();
         for ((topic, partition_index), outcome) in named.into_iter().zip(outcomes) {
-            let error_code = match outcome {
-                Outcome::Changed => ErrorCode::NONE,
-                other => other.into_failure().0,
-            };
+            let error_code = outcome.into_error_code();
             shard.context.metrics.error(request.key, error_code);
             let result = AlterReplicaLogDirPartitionResult { partition_index, error_code, ..Default::default() };
             topics.entry(topic).or_default().push(result);

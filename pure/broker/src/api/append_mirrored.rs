@@ -28,7 +28,7 @@ pub(crate) fn start(shard: &mut Shard, request: Request, mut body: AppendMirrore
             let mut described = described.into_iter();
             let last = |first| if is_appended(&first) { described.next().unwrap_or(Outcome::Pending) } else { first };
             let partitions = Vec::from_iter(outcomes.into_iter().map(last).map(result));
-            partitions.iter().for_each(|it| shard.context.metrics.error(request.key, it.error_code));
+            request.count_errors(shard, partitions.iter().map(|it| it.error_code));
             request.reply(&AppendMirroredResponse { partitions, ..Default::default() })
         };
         if descriptions.is_empty() { respond(shard, Vec::new()) } else { Step::all(descriptions, respond) }

@@ -286,6 +286,15 @@ impl Caller {
         }
     }
 
+    /// Removes and returns the topics that the caller may not create. Create on the cluster allows all.
+    pub fn deny_creations<T>(&self, shard: &Shard, topics: &mut Vec<T>, name: fn(&T) -> &Text) -> Vec<T> {
+        if topics.is_empty() || self.runs(shard, Create) {
+            topics.iter().for_each(|topic| self.changes_topic(shard, Create, name(topic)));
+            return Vec::new();
+        }
+        topics.extract_if(.., |topic| self.may(shard, Create, Topic, name(topic)).is_err()).collect()
+    }
+
     fn note(&self, shard: &Shard, (operation, resource): Need, name: Option<&Text>, is_allowed: bool) {
         let Caller::Somebody(request, requester, client) = self else { return };
         let name = name.map(Text::detached);

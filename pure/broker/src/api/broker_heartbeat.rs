@@ -42,7 +42,6 @@ pub(crate) fn start(shard: &mut Shard, request: Request, body: BrokerHeartbeatRe
             },
             other => BrokerHeartbeatResponse { error_code: other.into_failure().0, ..Default::default() },
         };
-        shard.context.metrics.error(request.key, response.error_code);
-        request.reply(&response)
+        request.reply_counted(shard, response.error_code, &response)
     })
 }

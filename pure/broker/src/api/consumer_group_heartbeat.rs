@@ -95,8 +95,7 @@ fn respond(shard: &mut Shard, request: &Request, reply: Result<HeartbeatReply, F
             ConsumerGroupHeartbeatResponse { error_code: code, error_message: message.map(error_text), ..empty }
         }
     };
-    shard.context.metrics.error(request.key, response.error_code);
-    request.reply(&response)
+    request.reply_counted(shard, response.error_code, &response)
 }
 
 /// Messages quote several ids, and Java clients reject a string longer than 32,767 bytes.

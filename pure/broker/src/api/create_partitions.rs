@@ -7,20 +7,17 @@ use super::{Outcome, Request, Shard, ShardOp, Step, error_fields};
 use ::metadata::Refused;
 use ::metadata::acl::{Operation, ResourceType};
 use ::metadata::controller::{Command, NewPartitions, Reply};
-use types::{NodeId, Text};
+use types::{ErrorCode, NodeId, Text};
 use wire::create_partitions_request::CreatePartitionsTopic;
 use wire::create_partitions_response::CreatePartitionsTopicResult;
 use wire::{CreatePartitionsRequest, CreatePartitionsResponse};
 
 pub(crate) fn start(shard: &mut Shard, request: Request, mut body: CreatePartitionsRequest) -> Step {
-    let (caller, mut refused) = (Caller::of(shard, &request), Vec::new());
-    body.topics.retain(|topic| {
-        let may = caller.may(shard, Operation::Alter, ResourceType::Topic, &topic.name);
-        refused.extend(
-            may.err().map(|code| (topic.name.clone(), Err(Refused::new(code, "The topic authorization is failed.")))),
-        );
-        may.is_ok()
-    });
+    let caller = Caller::of(shard, &request);
+    let is_denied = |name: &Text| caller.may(shard, Operation::Alter, ResourceType::Topic, name).is_err();
+    let denial = Refused::new(ErrorCode::TOPIC_AUTHORIZATION_FAILED, "The topic authorization is failed.");
+    let denied = body.topics.extract_if(.., |topic| is_denied(&topic.name));
+    let refused = Vec::from_iter(denied.map(|topic| (topic.name, Err(denial.clone()))));
     let names: Vec<Text> = body.topics.iter().map(|topic| topic.name.clone()).collect();
     let topics = body.topics.into_iter().map(new_partitions).collect();
     let create = ShardOp::controller(Command::CreatePartitions { topics, validate_only: body.validate_only });

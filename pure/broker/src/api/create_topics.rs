@@ -15,17 +15,10 @@ use wire::create_topics_response::{CreatableTopicConfigs, CreatableTopicResult};
 use wire::{CreateTopicsRequest, CreateTopicsResponse};
 
 pub(crate) fn start(shard: &mut Shard, request: Request, mut body: CreateTopicsRequest) -> Step {
-    let (caller, mut refused) = (Caller::of(shard, &request), Vec::new());
-    if !caller.runs(shard, Operation::Create) {
-        body.topics.retain(|topic| {
-            let may = caller.may(shard, Operation::Create, ResourceType::Topic, &topic.name);
-            refused
-                .extend(may.err().map(|code| (topic.name.clone(), Err(Refused::new(code, "Authorization failed.")))));
-            may.is_ok()
-        });
-    } else {
-        body.topics.iter().for_each(|topic| caller.changes_topic(shard, Operation::Create, &topic.name));
-    }
+    let caller = Caller::of(shard, &request);
+    let denied = caller.deny_creations(shard, &mut body.topics, |topic| &topic.name);
+    let denial = Refused::new(ErrorCode::TOPIC_AUTHORIZATION_FAILED, "Authorization failed.");
+    let mut refused = Vec::from_iter(denied.into_iter().map(|topic| (topic.name, Err(denial.clone()))));
     // The records may be those of a deleted topic that the caller could not read.
     let adopts = |topic: &CreatableTopic| topic.configs.iter().any(|config| config.name == REMOTE_TOPIC_ID);
     if body.topics.iter().any(adopts)
@@ -50,9 +43,7 @@ pub(crate) fn start(shard: &mut Shard, request: Request, mut body: CreateTopicsR
                 topic.topic_config_error_code = ErrorCode::TOPIC_AUTHORIZATION_FAILED.0;
             }
         }
-        for topic in &topics {
-            shard.context.metrics.error(request.key, topic.error_code);
-        }
+        request.count_errors(shard, topics.iter().map(|topic| topic.error_code));
         request.reply(&CreateTopicsResponse { topics, ..Default::default() })
     })
 }

@@ -38,21 +38,19 @@ pub(crate) fn start_create(shard: &mut Shard, request: Request, body: CreateDele
         ..Default::default()
     };
     let may_for_others = || Caller::of(shard, &request).may(shard, Operation::CreateTokens, ResourceType::User, &owner);
-    let refused = if !may_use_token_apis(&requester) {
-        Some(ErrorCode::DELEGATION_TOKEN_REQUEST_NOT_ALLOWED)
+    let key = if !may_use_token_apis(&requester) {
+        Err(ErrorCode::DELEGATION_TOKEN_REQUEST_NOT_ALLOWED)
     } else if owner != requester.principal && may_for_others().is_err() {
-        Some(ErrorCode::DELEGATION_TOKEN_AUTHORIZATION_FAILED)
+        Err(ErrorCode::DELEGATION_TOKEN_AUTHORIZATION_FAILED)
     } else if body.renewers.iter().any(|renewer| renewer.principal_type != *USER) {
-        Some(ErrorCode::INVALID_PRINCIPAL_TYPE)
+        Err(ErrorCode::INVALID_PRINCIPAL_TYPE)
     } else {
-        None
+        secret_key(shard, &requester)
     };
-    let key = match (refused, secret_key(shard)) {
-        (None, Some(key)) => key,
-        (refused, _) => {
-            let error_code = refused.unwrap_or(ErrorCode::DELEGATION_TOKEN_AUTH_DISABLED);
-            shard.context.metrics.error(request.key, error_code);
-            return request.reply(&CreateDelegationTokenResponse { error_code, ..response });
+    let key = match key {
+        Ok(key) => key,
+        Err(error_code) => {
+            return request.reply_counted(shard, error_code, &CreateDelegationTokenResponse { error_code, ..response });
         }
     };
     let now = shard.context.now.wall.0;
@@ -85,8 +83,7 @@ pub(crate) fn start_create(shard: &mut Shard, request: Request, body: CreateDele
             // The HMAC of a token that was not created must not be returned.
             Some(error_code) => CreateDelegationTokenResponse { error_code, ..Default::default() },
         };
-        shard.context.metrics.error(request.key, response.error_code);
-        request.reply(&response)
+        request.reply_counted(shard, response.error_code, &response)
     })
 }
 
@@ -135,14 +132,11 @@ pub(crate) fn start_expire(shard: &mut Shard, request: Request, body: ExpireDele
 
 pub(crate) fn start_describe(shard: &mut Shard, request: Request, body: DescribeDelegationTokenRequest) -> Step {
     let requester = request.requester(shard);
-    let key = match (may_use_token_apis(&requester), secret_key(shard)) {
-        (true, Some(key)) => key,
-        (may_use_token_apis, _) => {
-            let disabled = ErrorCode::DELEGATION_TOKEN_AUTH_DISABLED;
-            let error_code =
-                if may_use_token_apis { disabled } else { ErrorCode::DELEGATION_TOKEN_REQUEST_NOT_ALLOWED };
-            shard.context.metrics.error(request.key, error_code);
-            return request.reply(&DescribeDelegationTokenResponse { error_code, ..Default::default() });
+    let key = match secret_key(shard, &requester) {
+        Ok(key) => key,
+        Err(error_code) => {
+            let response = DescribeDelegationTokenResponse { error_code, ..Default::default() };
+            return request.reply_counted(shard, error_code, &response);
         }
     };
     // A null list matches all owners, and an empty one none.
@@ -188,8 +182,12 @@ fn may_use_token_apis(requester: &Arc<Requester>) -> bool {
     !requester.by_token && !requester.principal.is_empty() && requester.principal != *ANONYMOUS
 }
 
-fn secret_key(shard: &Shard) -> Option<Text> {
-    shard.context.settings.get(setting!(TOKEN_KEY)).filter(|key| !key.is_empty()).cloned()
+fn secret_key(shard: &Shard, requester: &Arc<Requester>) -> Result<Text, ErrorCode> {
+    if !may_use_token_apis(requester) {
+        return Err(ErrorCode::DELEGATION_TOKEN_REQUEST_NOT_ALLOWED);
+    }
+    let key = shard.context.settings.get(setting!(TOKEN_KEY)).filter(|key| !key.is_empty());
+    key.cloned().ok_or(ErrorCode::DELEGATION_TOKEN_AUTH_DISABLED)
 }
 
 fn renewal_ms(shard: &Shard) -> i64 {
@@ -215,10 +213,7 @@ fn has_part_in(token: &DelegationTokenRecord, principal: &Text) -> bool {
 /// The token with this HMAC, if the caller may change it and it has not expired.
 fn owned(shard: &Shard, request: &Request, secret: &[u8]) -> Result<DelegationTokenRecord, ErrorCode> {
     let requester = request.requester(shard);
-    if !may_use_token_apis(&requester) {
-        return Err(ErrorCode::DELEGATION_TOKEN_REQUEST_NOT_ALLOWED);
-    }
-    let key = secret_key(shard).ok_or(ErrorCode::DELEGATION_TOKEN_AUTH_DISABLED)?;
+    let key = secret_key(shard, &requester)?;
     let mut tokens = shard.context.image.users().tokens();
     let token = tokens.find(|token| sasl::is_same(&token_secret(&key, &token.token_id), secret));
     let token = token.ok_or(ErrorCode::DELEGATION_TOKEN_NOT_FOUND)?;

@@ -60,7 +60,7 @@ fn respond(shard: &mut Shard, request: &Request, body: DeleteRecordsRequest, out
     let mut topics = Vec::new();
     for topic in body.topics {
         let partitions: Vec<_> = topic.partitions.iter().zip(outcomes.by_ref()).map(partition_result).collect();
-        partitions.iter().for_each(|result| shard.context.metrics.error(request.key, result.error_code));
+        request.count_errors(shard, partitions.iter().map(|result| result.error_code));
         topics.push(DeleteRecordsTopicResult { name: topic.name, partitions, ..Default::default() });
     }
     request.reply(&DeleteRecordsResponse { topics, ..Default::default() })

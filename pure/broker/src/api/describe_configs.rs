@@ -4,7 +4,8 @@
 
 use super::authorization::Caller;
 use super::request_limits::refuse_repeats;
-use super::{Request, Shard, Step, loggers};
+use super::{Request, Shard, Step, error_fields, loggers};
+use ::metadata::Refused;
 use ::metadata::acl::Operation;
 use ::metadata::config::{ConfigEntry, Resource, ResourceKind, Source, definitions, describe};
 use types::limits::DESCRIBED_CONFIGS_MAX;
@@ -27,7 +28,12 @@ pub(crate) fn start(shard: &mut Shard, request: Request, body: DescribeConfigsRe
     let mut results = Vec::with_capacity(body.resources.len());
     let caller = Caller::of(shard, &request);
     for resource in &body.resources {
-        let mut result = one(shard, &caller, resource);
+        let (resource_type, resource_name) = (resource.resource_type, resource.resource_name.clone());
+        let mut result = DescribeConfigsResult { resource_type, resource_name, ..Default::default() };
+        match configs(shard, &caller, resource) {
+            Ok(configs) => result.configs = configs,
+            Err(refused) => (result.error_code, result.error_message) = error_fields(Err(refused)),
+        }
         for config in &mut result.configs {
             if !body.include_synonyms {
                 config.synonyms.clear();
@@ -63,35 +69,24 @@ fn legacy_result(result: DescribeConfigsResult) -> LegacyResult {
     LegacyResult { error_code, error_message, resource_type, resource_name, configs: configs.collect() }
 }
 
-fn one(shard: &Shard, caller: &Caller, requested: &DescribeConfigsResource) -> DescribeConfigsResult {
-    let mut result = DescribeConfigsResult {
-        resource_type: requested.resource_type,
-        resource_name: requested.resource_name.clone(),
-        ..Default::default()
-    };
-    let Some(kind) = ResourceKind::from_code(requested.resource_type) else {
-        result.error_code = ErrorCode::INVALID_REQUEST;
-        result.error_message = Some(Text::from(format!("resource type {} is unknown", requested.resource_type)));
-        return result;
-    };
+fn configs(
+    shard: &Shard,
+    caller: &Caller,
+    requested: &DescribeConfigsResource,
+) -> Result<Vec<DescribeConfigsResourceResult>, Refused> {
+    let unknown =
+        || Refused::new(ErrorCode::INVALID_REQUEST, format!("resource type {} is unknown", requested.resource_type));
+    let kind = ResourceKind::from_code(requested.resource_type).ok_or_else(unknown)?;
     let resource = Resource::new(kind, requested.resource_name.clone());
-    if let Err(code) = caller.may_with_configs(shard, Operation::DescribeConfigs, &resource) {
-        (result.error_code, result.error_message) = (code, Some(Text::from(code.to_string())));
-        return result;
-    }
+    let allowed = caller.may_with_configs(shard, Operation::DescribeConfigs, &resource);
+    allowed.map_err(|code| Refused::new(code, code.to_string()))?;
     // An empty list of names means all configs, like null.
     let keys = requested.configuration_keys.as_deref().filter(|keys| !keys.is_empty());
-    match describe(&resource, &shard.context.image, &shard.context.settings.values, keys) {
-        Ok(_) if kind == ResourceKind::BrokerLogger => {
-            result.configs = loggers::describe(&shard.context.node.loggers, keys);
-        }
-        Ok(entries) => result.configs = entries.into_iter().map(config).collect(),
-        Err(refused) => {
-            result.error_code = refused.code;
-            result.error_message = Some(Text::from(refused.message));
-        }
+    let entries = describe(&resource, &shard.context.image, &shard.context.settings.values, keys)?;
+    if kind == ResourceKind::BrokerLogger {
+        return Ok(loggers::describe(&shard.context.node.loggers, keys));
     }
-    result
+    Ok(entries.into_iter().map(config).collect())
 }
 
 fn config(entry: ConfigEntry) -> DescribeConfigsResourceResult {

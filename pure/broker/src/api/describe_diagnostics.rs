@@ -20,7 +20,6 @@ pub(crate) fn start(shard: &mut Shard, request: Request, body: DescribeDiagnosti
                 DescribeDiagnosticsResponse { error_code, error_message, ..Default::default() }
             }
         };
-        shard.context.metrics.error(request.key, response.error_code);
-        request.reply(&response)
+        request.reply_counted(shard, response.error_code, &response)
     })
 }

@@ -45,9 +45,7 @@ pub(crate) fn start(shard: &mut Shard, request: Request, body: DescribeGroupsReq
                 group.authorized_operations = caller.operations(shard, ResourceType::Group, &group.group_id);
             }
         }
-        for group in &groups {
-            shard.context.metrics.error(request.key, group.error_code);
-        }
+        request.count_errors(shard, groups.iter().map(|group| group.error_code));
         request.reply(&DescribeGroupsResponse { groups, ..Default::default() })
     })
 }

@@ -15,8 +15,7 @@ pub(crate) fn start(_: &mut Shard, request: Request, _: DescribePlanRequest) -> 
             Outcome::Plan(view) => response(&shard.context.image, &Disclosure::to(shard, &request), *view),
             other => DescribePlanResponse { error_code: other.into_failure().0, ..Default::default() },
         };
-        shard.context.metrics.error(request.key, response.error_code);
-        request.reply(&response)
+        request.reply_counted(shard, response.error_code, &response)
     })
 }
 

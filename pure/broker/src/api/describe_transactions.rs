@@ -38,9 +38,7 @@ pub(crate) fn start(shard: &mut Shard, request: Request, body: DescribeTransacti
             TransactionState { transactional_id, ..state }
         };
         let transaction_states: Vec<_> = ids.into_iter().zip(outcomes).map(one).collect();
-        for state in &transaction_states {
-            shard.context.metrics.error(request.key, state.error_code);
-        }
+        request.count_errors(shard, transaction_states.iter().map(|state| state.error_code));
         request.reply(&DescribeTransactionsResponse { transaction_states, ..Default::default() })
     })
 }

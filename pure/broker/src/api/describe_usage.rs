@@ -11,8 +11,7 @@ use wire::{DescribeUsageRequest, DescribeUsageResponse};
 
 pub(crate) fn start(shard: &mut Shard, request: Request, body: DescribeUsageRequest) -> Step {
     if let Err(error_code) = Caller::of(shard, &request).may_on_cluster(shard, Operation::Describe) {
-        shard.context.metrics.error(request.key, error_code);
-        return request.reply(&DescribeUsageResponse { error_code, ..Default::default() });
+        return request.reply_counted(shard, error_code, &DescribeUsageResponse { error_code, ..Default::default() });
     }
     let is_long = u64::try_from(body.window_ms).is_ok_and(|ms| ms > Window::Short.period_ms());
     let window = if is_long { Window::Long } else { Window::Short };

@@ -41,8 +41,7 @@ pub(crate) fn refuse_envelope(request: &Request) -> Step {
 }
 
 fn refuse(shard: &mut Shard, request: &Request, error_code: ErrorCode) -> Step {
-    shard.context.metrics.error(request.key, error_code);
-    request.reply(&EnvelopeResponse { error_code, ..Default::default() })
+    request.reply_counted(shard, error_code, &EnvelopeResponse { error_code, ..Default::default() })
 }
 
 /// Wraps a response in an Envelope response.

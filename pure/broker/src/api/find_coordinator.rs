@@ -44,9 +44,7 @@ pub(crate) fn start(shard: &mut Shard, request: Request, body: FindCoordinatorRe
 fn respond(shard: &mut Shard, request: &Request, key_type: i8, keys: Vec<Text>, failure: ErrorCode) -> Step {
     let mut coordinators: Vec<Coordinator> =
         keys.into_iter().map(|key| coordinator(shard, request, key_type, key, failure)).collect();
-    for entry in &coordinators {
-        shard.context.metrics.error(request.key, entry.error_code);
-    }
+    request.count_errors(shard, coordinators.iter().map(|entry| entry.error_code));
     if request.version >= 4 {
         return request.reply(&FindCoordinatorResponse { coordinators, ..Default::default() });
     }

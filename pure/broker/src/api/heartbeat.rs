@@ -26,7 +26,6 @@ pub(crate) fn start(shard: &mut Shard, request: Request, body: HeartbeatRequest)
                 code => code,
             },
         };
-        shard.context.metrics.error(request.key, error_code);
-        request.reply(&HeartbeatResponse { error_code, ..Default::default() })
+        request.reply_counted(shard, error_code, &HeartbeatResponse { error_code, ..Default::default() })
     })
 }

@@ -55,22 +55,13 @@ fn allowed(shard: &Shard, request: &Request, id: Option<&Text>) -> Result<(), Er
 }
 
 fn respond(shard: &mut Shard, request: &Request, result: Result<Producer, ErrorCode>) -> Step {
-    match result {
-        Ok(Producer { id, epoch }) => {
-            if epoch.0 == 0 {
-                shard.connections.count_usage(request.slot.connection, Counter::ProducerIds);
-            }
-            request.reply(&InitProducerIdResponse { producer_id: id.0, producer_epoch: epoch.0, ..Default::default() })
-        }
-        Err(code) => {
-            let error_code = as_known(request, 4, code);
-            shard.context.metrics.error(request.key, error_code);
-            request.reply(&InitProducerIdResponse {
-                error_code,
-                producer_id: -1,
-                producer_epoch: -1,
-                ..Default::default()
-            })
-        }
+    if result.is_ok_and(|granted| granted.epoch.0 == 0) {
+        shard.connections.count_usage(request.slot.connection, Counter::ProducerIds);
     }
+    let (error_code, producer_id, producer_epoch) = match result {
+        Ok(Producer { id, epoch }) => (ErrorCode::NONE, id.0, epoch.0),
+        Err(code) => (as_known(request, 4, code), -1, -1),
+    };
+    let response = InitProducerIdResponse { error_code, producer_id, producer_epoch, ..Default::default() };
+    request.reply_counted(shard, error_code, &response)
 }

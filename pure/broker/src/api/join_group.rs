@@ -36,8 +36,7 @@ pub(crate) fn start(shard: &mut Shard, request: Request, body: JoinGroupRequest)
             Outcome::Group(Reply::Join(reply)) => reply,
             other => JoinReply::refused(member, other.into_failure().0),
         };
-        shard.context.metrics.error(request.key, reply.error);
-        request.reply(&response(&request, reply))
+        request.reply_counted(shard, reply.error, &response(&request, reply))
     })
 }
 

@@ -48,8 +48,7 @@ pub(crate) fn start(shard: &mut Shard, request: Request, body: ListGroupsRequest
             // A partial list would look complete.
             groups.clear();
         }
-        shard.context.metrics.error(request.key, error_code);
-        request.reply(&ListGroupsResponse { error_code, groups, ..Default::default() })
+        request.reply_counted(shard, error_code, &ListGroupsResponse { error_code, groups, ..Default::default() })
     })
 }
 

@@ -24,19 +24,15 @@ pub(crate) fn start(shard: &mut Shard, request: Request, body: ListTransactionsR
         },
     };
     let has_states = !body.state_filters.is_empty();
-    let (states, unknown): (Vec<_>, Vec<_>) = body
-        .state_filters
-        .iter()
-        .filter(|name| !UNSEEN.contains(&name.as_str()))
-        .map(|name| (State::named(name), name.clone()))
-        .partition(|(state, _)| state.is_some());
-    let unknown: BTreeSet<Text> = unknown.into_iter().map(|(_, name)| name).collect();
+    let names = body.state_filters.iter().filter(|name| !UNSEEN.contains(&name.as_str()));
+    let unknown: BTreeSet<Text> = names.clone().filter(|name| State::named(name).is_none()).cloned().collect();
     let unknown: Vec<Text> = unknown.into_iter().collect();
+    let states: Vec<State> = names.filter_map(|name| State::named(name)).collect();
     if has_states && states.is_empty() {
         return respond(shard, &request, Ok(Vec::new()), unknown);
     }
     let list = List {
-        states: states.into_iter().filter_map(|(state, _)| state).collect(),
+        states,
         producers: body.producer_id_filters.iter().copied().map(ProducerId).collect(),
         longer_than_ms: (body.duration_filter >= 0).then_some(body.duration_filter),
     };

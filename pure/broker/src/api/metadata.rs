@@ -24,16 +24,8 @@ pub(crate) fn start(shard: &mut Shard, request: Request, body: MetadataRequest) 
     let caller = Caller::of(shard, &request);
     let mut missing = topics_to_create(shard, &request, &body);
     missing.retain(|name| caller.may(shard, Operation::Describe, ResourceType::Topic, name).is_ok());
-    let mut refused = Vec::new();
-    if !missing.is_empty() && !caller.runs(shard, Operation::Create) {
-        missing.retain(|name| {
-            let may = caller.may(shard, Operation::Create, ResourceType::Topic, name);
-            refused.extend(may.err().map(|code| (name.clone(), code)));
-            may.is_ok()
-        });
-    } else {
-        missing.iter().for_each(|name| caller.changes_topic(shard, Operation::Create, name));
-    }
+    let denied = caller.deny_creations(shard, &mut missing, |name| name);
+    let refused = Vec::from_iter(denied.into_iter().map(|name| (name, ErrorCode::TOPIC_AUTHORIZATION_FAILED)));
     if missing.is_empty() {
         let response = respond(shard, &request, &body, &refused);
         return shard.close_if_stale(request.slot.connection, response);

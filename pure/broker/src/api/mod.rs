@@ -453,6 +453,17 @@ impl Request {
         self.reply_with(response, &[])
     }
 
+    /// As `reply`, and counts the error code of the whole response in the metrics.
+    pub fn reply_counted(&self, shard: &mut Shard, code: ErrorCode, response: &dyn Body) -> Step {
+        shard.context.metrics.error(self.key, code);
+        self.reply(response)
+    }
+
+    /// Counts the error codes of a response's entries in the metrics.
+    pub fn count_errors(&self, shard: &mut Shard, codes: impl Iterator<Item = ErrorCode>) {
+        codes.for_each(|code| shard.context.metrics.error(self.key, code));
+    }
+
     /// Encodes the response. Its spliced records are the ranges of `files` that their slots index.
     pub fn reply_with(&self, response: &dyn Body, files: &[Vec<FileRange>]) -> Step {
         let writer = wire::encode_response(self.correlation_id, self.version, response);

@@ -103,9 +103,7 @@ fn commit(shard: &mut Shard, request: Request, body: OffsetCommitRequest, times:
             }
         };
         merge(&mut topics, refused);
-        for (_, code) in topics.iter().flat_map(|topic| &topic.partitions) {
-            shard.context.metrics.error(request.key, *code);
-        }
+        request.count_errors(shard, topics.iter().flat_map(|topic| &topic.partitions).map(|(_, code)| *code));
         let topics = topics.into_iter().map(response_topic).collect();
         request.reply(&OffsetCommitResponse { topics, ..Default::default() })
     })

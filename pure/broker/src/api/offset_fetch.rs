@@ -61,9 +61,7 @@ pub(crate) fn start(shard: &mut Shard, request: Request, body: OffsetFetchReques
             OffsetFetchResponseGroup { group_id, error_code: reply.error, topics, ..Default::default() }
         };
         let groups: Vec<_> = shape.into_iter().zip(outcomes).map(group_response).collect();
-        for group in &groups {
-            shard.context.metrics.error(request.key, group.error_code);
-        }
+        request.count_errors(shard, groups.iter().map(|group| group.error_code));
         request.reply(&response(&request, groups))
     })
 }

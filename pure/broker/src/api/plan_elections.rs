@@ -11,24 +11,21 @@ pub(crate) fn start(_: &mut Shard, request: Request, body: PlanElectionsRequest)
     let topics: Vec<_> = body.topics.into_iter().map(|topic| (topic.name.detached(), topic.partitions)).collect();
     let partitions =
         topics.iter().flat_map(|(name, indexes)| indexes.iter().map(|index| (name.clone(), PartitionIndex(*index))));
-    Step::one(
-        ShardOp::controller(Command::PlanElections { partitions: partitions.collect() }),
-        move |shard, outcome| {
-            let response = match outcome {
-                Outcome::Controller(Reply::PlanElections(plans)) => {
-                    let mut plans = plans.into_iter();
-                    let topics = topics.into_iter().map(|(name, indexes)| {
-                        let partitions = indexes.into_iter().zip(&mut plans).map(planned).collect();
-                        PlannedTopicResult { name, partitions, ..Default::default() }
-                    });
-                    PlanElectionsResponse { topics: topics.collect(), ..Default::default() }
-                }
-                other => PlanElectionsResponse { error_code: other.into_failure().0, ..Default::default() },
-            };
-            shard.context.metrics.error(request.key, response.error_code);
-            request.reply(&response)
-        },
-    )
+    let plan = ShardOp::controller(Command::PlanElections { partitions: partitions.collect() });
+    Step::one(plan, move |shard, outcome| {
+        let response = match outcome {
+            Outcome::Controller(Reply::PlanElections(plans)) => {
+                let mut plans = plans.into_iter();
+                let topics = topics.into_iter().map(|(name, indexes)| {
+                    let partitions = indexes.into_iter().zip(&mut plans).map(planned).collect();
+                    PlannedTopicResult { name, partitions, ..Default::default() }
+                });
+                PlanElectionsResponse { topics: topics.collect(), ..Default::default() }
+            }
+            other => PlanElectionsResponse { error_code: other.into_failure().0, ..Default::default() },
+        };
+        request.reply_counted(shard, response.error_code, &response)
+    })
 }
 
 fn planned((partition_index, plan): (i32, Result<Option<ElectionPlan>, Refused>)) -> PlannedElection {

@@ -25,7 +25,6 @@ pub(crate) fn start(shard: &mut Shard, request: Request, body: QueryMirrorReques
             Outcome::MirrorReport(report) => response.report = Disclosure::to(shard, &request).mirror_report(report),
             other => (response.error_code, response.error_message) = other.into_response_error(),
         }
-        shard.context.metrics.error(request.key, response.error_code);
-        request.reply(&response)
+        request.reply_counted(shard, response.error_code, &response)
     })
 }

@@ -1,8 +1,8 @@
 //! ReportCondition 0, Vltava's own: a broker reports which brokers delay it, its full disks and its wrong clock.
 
-use super::{ControllerOp, Outcome, Request, Shard, ShardOp, Step};
+use super::{ControllerOp, Request, Shard, ShardOp, Step};
 use crate::interface::condition::{ConditionReport, Delay};
-use types::{ErrorCode, NodeId};
+use types::NodeId;
 use wire::{ReportConditionRequest, ReportConditionResponse};
 
 pub(crate) fn start(_: &mut Shard, request: Request, body: ReportConditionRequest) -> Step {
@@ -23,8 +23,7 @@ pub(crate) fn start(_: &mut Shard, request: Request, body: ReportConditionReques
         responding: body.responding_brokers.into_iter().map(NodeId).collect(),
     };
     Step::one(ShardOp::Controller(Box::new(ControllerOp::ReportCondition(report))), move |shard, outcome| {
-        let error_code = if matches!(outcome, Outcome::Changed) { ErrorCode::NONE } else { outcome.into_failure().0 };
-        shard.context.metrics.error(request.key, error_code);
-        request.reply(&ReportConditionResponse { error_code, ..Default::default() })
+        let error_code = outcome.into_error_code();
+        request.reply_counted(shard, error_code, &ReportConditionResponse { error_code, ..Default::default() })
     })
 }

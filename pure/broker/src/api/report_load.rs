@@ -1,9 +1,9 @@
 //! ReportLoad 0, Vltava's own: a broker reports the free space of its disks, and the sizes and rates of its replicas.
 
-use super::{ControllerOp, Outcome, Request, Shard, ShardOp, Step};
+use super::{ControllerOp, Request, Shard, ShardOp, Step};
 use crate::interface::balancer::LoadReport;
 use ::metadata::balancer::{DirectoryLoad, Load, ReplicaLoad};
-use types::{ErrorCode, NodeId, PartitionIndex, TopicPartition};
+use types::{NodeId, PartitionIndex, TopicPartition};
 use wire::{ReportLoadRequest, ReportLoadResponse};
 
 pub(crate) fn start(_: &mut Shard, request: Request, body: ReportLoadRequest) -> Step {
@@ -26,8 +26,7 @@ pub(crate) fn start(_: &mut Shard, request: Request, body: ReportLoadRequest) ->
     let voter_endpoint = port.map(|port| quorum::Endpoint { host: body.voter_host.detached(), port });
     let report = LoadReport { broker: NodeId(body.broker_id), epoch: body.broker_epoch, voter_endpoint, load };
     Step::one(ShardOp::Controller(Box::new(ControllerOp::ReportLoad(report))), move |shard, outcome| {
-        let error_code = if matches!(outcome, Outcome::Changed) { ErrorCode::NONE } else { outcome.into_failure().0 };
-        shard.context.metrics.error(request.key, error_code);
-        request.reply(&ReportLoadResponse { error_code, ..Default::default() })
+        let error_code = outcome.into_error_code();
+        request.reply_counted(shard, error_code, &ReportLoadResponse { error_code, ..Default::default() })
     })
 }

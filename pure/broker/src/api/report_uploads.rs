@@ -1,10 +1,10 @@
 //! ReportUploads 0, Vltava's own: a broker reports how far the partitions that it leads are in the bucket.
 
-use super::{Outcome, Request, Shard, ShardOp, Step};
+use super::{Request, Shard, ShardOp, Step};
 use crate::interface::backup::{PartitionUploads, UploadReport};
 use crate::interface::operation::ControllerOp;
 use remote::{Backlog, Progress, Uploaded};
-use types::{ErrorCode, LeaderEpoch, NodeId, Offset, PartitionIndex, Timestamp, TopicPartition};
+use types::{LeaderEpoch, NodeId, Offset, PartitionIndex, Timestamp, TopicPartition};
 use wire::report_uploads_request::ReportedUploads;
 use wire::{ReportUploadsRequest, ReportUploadsResponse};
 
@@ -12,9 +12,8 @@ pub(crate) fn start(_: &mut Shard, request: Request, body: ReportUploadsRequest)
     let partitions = body.partitions.into_iter().map(|it| uploads(&it)).collect();
     let report = UploadReport { broker: NodeId(body.broker_id), wall: Timestamp(body.timestamp_ms), partitions };
     Step::one(ShardOp::Controller(Box::new(ControllerOp::ReportUploads(report))), move |shard, outcome| {
-        let error_code = if matches!(outcome, Outcome::Changed) { ErrorCode::NONE } else { outcome.into_failure().0 };
-        shard.context.metrics.error(request.key, error_code);
-        request.reply(&ReportUploadsResponse { error_code, ..Default::default() })
+        let error_code = outcome.into_error_code();
+        request.reply_counted(shard, error_code, &ReportUploadsResponse { error_code, ..Default::default() })
     })
 }
 

@@ -46,8 +46,7 @@ pub(crate) fn start_handshake(shard: &mut Shard, request: Request, body: SaslHan
         session.stage = Stage::Refused;
         let names = mechanisms.iter().map(Text::as_str).collect::<Vec<_>>().join(", ");
         let error_code = ErrorCode::UNSUPPORTED_SASL_MECHANISM;
-        shard.context.metrics.error(request.key, error_code);
-        let step = request.reply(&SaslHandshakeResponse { error_code, mechanisms });
+        let step = request.reply_counted(shard, error_code, &SaslHandshakeResponse { error_code, mechanisms });
         let requested: String = body.mechanism.chars().take(MECHANISM_CHARS_MAX).collect();
         return refuse(
             shard,
@@ -94,8 +93,7 @@ pub(super) fn refuse_versions(shard: &mut Shard, request: &Request) -> Option<St
         return None;
     }
     let error_code = ErrorCode::ILLEGAL_SASL_STATE;
-    shard.context.metrics.error(request.key, error_code);
-    let step = request.reply(&ApiVersionsResponse { error_code, ..Default::default() });
+    let step = request.reply_counted(shard, error_code, &ApiVersionsResponse { error_code, ..Default::default() });
     Some(refuse(shard, step, IN_BETWEEN.to_owned()))
 }
 

@@ -6,6 +6,7 @@ use super::leader_hints::Leaders;
 use super::share_fetch::acknowledgements::{self, Acknowledgements, Results};
 use super::share_fetch::session::{self, error_message};
 use super::{Request, Shard, Step, reached};
+use crate::coordinators::runs;
 use crate::interface::share::SessionUpdate;
 use ::metadata::Refused;
 use types::{ErrorCode, PartitionIndex, Text, TopicPartition};
@@ -48,7 +49,7 @@ fn parse(body: &ShareAcknowledgeRequest) -> Acknowledgements {
 }
 
 fn respond(shard: &mut Shard, request: &Request, group: &Text, results: Results) -> Step {
-    let (mut responses, mut leaders) = (Vec::<ShareAcknowledgeTopicResponse>::new(), Leaders::default());
+    let (mut partitions, mut leaders) = (Vec::new(), Leaders::default());
     for (key, result) in results {
         let mut data = PartitionData { partition_index: key.partition.0, ..Default::default() };
         if let Err(refused) = result {
@@ -59,18 +60,12 @@ fn respond(shard: &mut Shard, request: &Request, group: &Text, results: Results)
             }
             (data.error_code, data.error_message) = (refused.code, error_message(refused));
         }
-        match responses.last_mut() {
-            Some(topic) if topic.topic_id == key.topic => topic.partitions.push(data),
-            _ => responses.push(ShareAcknowledgeTopicResponse {
-                topic_id: key.topic,
-                partitions: vec![data],
-                ..Default::default()
-            }),
-        }
+        partitions.push((key.topic, data));
     }
+    let topic = |(topic_id, partitions)| ShareAcknowledgeTopicResponse { topic_id, partitions, ..Default::default() };
     request.reply(&ShareAcknowledgeResponse {
         acquisition_lock_timeout_ms: shard.shares.lock_duration_ms(&shard.context, group),
-        responses,
+        responses: runs(partitions).into_iter().map(topic).collect(),
         node_endpoints: leaders.into_brokers().map(|broker| reached!(broker, NodeEndpoint { node_id })).collect(),
         ..Default::default()
     })

@@ -42,8 +42,7 @@ pub(crate) fn start(shard: &mut Shard, request: Request, body: ShareGroupHeartbe
                 ShareGroupHeartbeatResponse { error_code, error_message, ..Default::default() }
             }
         };
-        shard.context.metrics.error(request.key, response.error_code);
-        request.reply(&response)
+        request.reply_counted(shard, response.error_code, &response)
     })
 }
 
@@ -54,10 +53,8 @@ fn assignment(partitions: &Partitions) -> Assignment {
 
 /// The checks that every request about a share group starts with.
 pub(super) fn authorize(shard: &Shard, caller: &Caller, operation: Operation, group: &Text) -> Result<(), Failure> {
-    shard
-        .context
-        .require_protocol(GroupProtocol::Share)
-        .map_err(|refused| Failure::new(refused.code, refused.message))?;
+    let enabled = shard.context.require_protocol(GroupProtocol::Share);
+    enabled.map_err(|refused| Failure::new(refused.code, refused.message))?;
     Ok(caller.may(shard, operation, ResourceType::Group, group)?)
 }
 

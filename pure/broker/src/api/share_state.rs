@@ -126,10 +126,8 @@ fn start<M: Body + 'static>(
     }
     Step::all(shard_ops, move |shard, outcomes| {
         let mut replies = outcomes.into_iter().map(reply_of).inspect(|reply| {
-            shard
-                .context
-                .metrics
-                .error(request.key, reply.as_ref().map_or_else(|failure| failure.code, |_| ErrorCode::NONE));
+            let code = reply.as_ref().map_or_else(|failure| failure.code, |_| ErrorCode::NONE);
+            shard.context.metrics.error(request.key, code);
         });
         let topic = |(topic, indexes): (TopicId, Vec<i32>)| (topic, indexes.into_iter().zip(&mut replies).collect());
         request.reply(&response(layout.into_iter().map(topic).collect()))

@@ -34,8 +34,7 @@ pub(crate) fn start_subscriptions(shard: &mut Shard, request: Request, body: Get
 
 pub(crate) fn start_push(shard: &mut Shard, request: Request, body: PushTelemetryRequest) -> Step {
     let error_code = push(shard, &request, &body).err().unwrap_or(ErrorCode::NONE);
-    shard.context.metrics.error(request.key, error_code);
-    request.reply(&PushTelemetryResponse { error_code, ..Default::default() })
+    request.reply_counted(shard, error_code, &PushTelemetryResponse { error_code, ..Default::default() })
 }
 
 fn push(shard: &mut Shard, request: &Request, body: &PushTelemetryRequest) -> Result<(), ErrorCode> {

@@ -13,7 +13,6 @@ pub(crate) fn start(_: &mut Shard, request: Request, body: UnregisterBrokerReque
             Outcome::Controller(Reply::UnregisterBroker(Ok(()))) => {}
             other => (response.error_code, response.error_message) = other.into_response_error(),
         }
-        shard.context.metrics.error(request.key, response.error_code);
-        request.reply(&response)
+        request.reply_counted(shard, response.error_code, &response)
     })
 }

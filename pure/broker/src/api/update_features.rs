@@ -17,14 +17,9 @@ pub(crate) fn start(_: &mut Shard, request: Request, body: UpdateFeaturesRequest
             _ => UpgradeType::from_code(update.upgrade_type),
         };
         let Some(upgrade_type) = upgrade_type else {
-            let response = UpdateFeaturesResponse {
-                error_code: ErrorCode::INVALID_UPDATE_VERSION,
-                error_message: Some(Text::from_static(
-                    "invalid upgrade type: expected 1 (upgrade), 2 (safe downgrade) or 3 (unsafe downgrade)",
-                )),
-                ..Default::default()
-            };
-            return request.reply(&response);
+            let message = "invalid upgrade type: expected 1 (upgrade), 2 (safe downgrade) or 3 (unsafe downgrade)";
+            let (error_code, error_message) = (ErrorCode::INVALID_UPDATE_VERSION, Some(Text::from_static(message)));
+            return request.reply(&UpdateFeaturesResponse { error_code, error_message, ..Default::default() });
         };
         let (name, level) = (update.feature.detached(), update.max_version_level);
         updates.push(FeatureUpdate { name, level, upgrade_type });
@@ -43,7 +38,6 @@ pub(crate) fn start(_: &mut Shard, request: Request, body: UpdateFeaturesRequest
             }
             other => (response.error_code, response.error_message) = other.into_response_error(),
         }
-        shard.context.metrics.error(request.key, response.error_code);
-        request.reply(&response)
+        request.reply_counted(shard, response.error_code, &response)
     })
 }

@@ -7,7 +7,7 @@ mod transactions;
 mod txn_markers;
 
 pub(crate) use groups::Groups;
-pub(crate) use transactions::{Event, Transactions, by_topic, find};
+pub(crate) use transactions::{Event, Transactions, by_topic, find, runs};
 
 use crate::context::Context;
 use crate::interface::metrics::HealthIssue;

@@ -236,14 +236,19 @@ pub(crate) fn find(context: &Context, (topic, partition): &NamedPartition) -> Op
 
 /// Groups adjacent partitions by topic, as messages list them.
 pub(crate) fn by_topic<'a>(places: impl IntoIterator<Item = &'a NamedPartition>) -> Vec<(Text, Vec<i32>)> {
-    let mut topics: Vec<(Text, Vec<i32>)> = Vec::new();
-    for (name, partition) in places {
-        match topics.last_mut().filter(|(last, _)| last == name) {
-            Some((_, partitions)) => partitions.push(partition.0),
-            None => topics.push((name.clone(), vec![partition.0])),
+    runs(places.into_iter().map(|(name, partition)| (name.clone(), partition.0)))
+}
+
+/// Groups the values of adjacent pairs that have the same key, as the protocol lists partitions under their topic.
+pub(crate) fn runs<K: PartialEq, V>(pairs: impl IntoIterator<Item = (K, V)>) -> Vec<(K, Vec<V>)> {
+    let mut runs: Vec<(K, Vec<V>)> = Vec::new();
+    for (key, value) in pairs {
+        match runs.last_mut().filter(|(last, _)| *last == key) {
+            Some((_, values)) => values.push(value),
+            None => runs.push((key, vec![value])),
         }
     }
-    topics
+    runs
 }
 
 fn request(add: &AddPartitions, verify_only: bool) -> AddPartitionsToTxnRequest {

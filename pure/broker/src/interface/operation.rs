@@ -493,6 +493,11 @@ impl Outcome {
         (code, (!message.is_empty()).then(|| Text::from(message)))
     }
 
+    /// The error code of an operation whose success is `Changed`.
+    pub(crate) fn into_error_code(self) -> ErrorCode {
+        if matches!(self, Outcome::Changed) { ErrorCode::NONE } else { self.into_failure().0 }
+    }
+
     /// As `into_failure`, as one value.
     pub(crate) fn into_refused(self) -> Refused {
         let (code, message) = self.into_failure();

@@ -25,18 +25,15 @@ pub(crate) fn start(shard: &mut Shard, request: Request, body: AlterShareGroupOf
         Command::AlterOffsets { group: body.group_id.clone(), offsets }
     });
     Step::one(group_op(shard, &body.group_id, command), move |shard, outcome| {
-        let response = match reply_of(outcome) {
+        let mut response = AlterShareGroupOffsetsResponse::default();
+        match reply_of(outcome) {
             Ok(Reply::OffsetsAltered(failures)) => {
                 topics.iter_mut().for_each(|topic| add_failures(topic, &failures));
-                AlterShareGroupOffsetsResponse { responses: topics, ..Default::default() }
+                response.responses = topics;
             }
-            other => {
-                let (error_code, error_message) = error_of(other);
-                AlterShareGroupOffsetsResponse { error_code, error_message, ..Default::default() }
-            }
-        };
-        shard.context.metrics.error(request.key, response.error_code);
-        request.reply(&response)
+            other => (response.error_code, response.error_message) = error_of(other),
+        }
+        request.reply_counted(shard, response.error_code, &response)
     })
 }
 

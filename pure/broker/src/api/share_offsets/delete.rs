@@ -18,7 +18,8 @@ pub(crate) fn start(shard: &mut Shard, request: Request, body: DeleteShareGroupO
         Command::DeleteOffsets { group: body.group_id.clone(), topics: valid.map(|topic| topic.topic_id).collect() }
     });
     Step::one(group_op(shard, &body.group_id, command), move |shard, outcome| {
-        let response = match reply_of(outcome) {
+        let mut response = DeleteShareGroupOffsetsResponse::default();
+        match reply_of(outcome) {
             Ok(Reply::OffsetsDeleted(failures)) => {
                 for topic in &mut topics {
                     let Some(failure) = failures.get(&topic.topic_id) else { continue };
@@ -28,15 +29,11 @@ pub(crate) fn start(shard: &mut Shard, request: Request, body: DeleteShareGroupO
                         topic.topic_id = Uuid::ZERO;
                     }
                 }
-                DeleteShareGroupOffsetsResponse { responses: topics, ..Default::default() }
+                response.responses = topics;
             }
-            other => {
-                let (error_code, error_message) = error_of(other);
-                DeleteShareGroupOffsetsResponse { error_code, error_message, ..Default::default() }
-            }
-        };
-        shard.context.metrics.error(request.key, response.error_code);
-        request.reply(&response)
+            other => (response.error_code, response.error_message) = error_of(other),
+        }
+        request.reply_counted(shard, response.error_code, &response)
     })
 }
 

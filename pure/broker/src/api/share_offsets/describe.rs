@@ -171,7 +171,7 @@ fn read_end_offsets(shard: &Shard, request: Request, mut groups: Vec<Group>, com
                 Err(code) => entry.error_code = code,
             }
         }
-        groups.iter().for_each(|group| shard.context.metrics.error(request.key, group.error_code));
+        request.count_errors(shard, groups.iter().map(|group| group.error_code));
         request.reply(&DescribeShareGroupOffsetsResponse { groups, ..Default::default() })
     })
 }

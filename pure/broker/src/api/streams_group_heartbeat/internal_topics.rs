@@ -6,7 +6,6 @@ use super::{Caller, Outcome, Request, Shard, Step, respond};
 use crate::interface::operation::{ControllerOp, ShardOp};
 use crate::requests::calls::{Call, Until};
 use crate::requests::quotas::Client;
-use ::metadata::acl::{Operation, ResourceType};
 use ::metadata::config::REMOTE_TOPIC_ID;
 use ::metadata::controller::{NewTopic, Reply};
 use coordinator::group::streams::{HeartbeatReply, InternalTopic, StatusCode};
@@ -77,13 +76,9 @@ fn authorize(shard: &Shard, caller: &Caller, topics: &[InternalTopic]) -> Result
     if topics.iter().any(|topic| topic.configs.iter().any(|(name, _)| *name == REMOTE_TOPIC_ID)) {
         return Err(format!("A topology cannot set {REMOTE_TOPIC_ID}"));
     }
-    let names = topics.iter().map(|topic| &topic.name);
-    if caller.runs(shard, Operation::Create) {
-        names.for_each(|name| caller.changes_topic(shard, Operation::Create, name));
-        return Ok(());
-    }
-    let denied = names.filter(|name| caller.may(shard, Operation::Create, ResourceType::Topic, name).is_err());
-    let denied: Vec<&str> = denied.map(Text::as_str).collect();
+    let mut names: Vec<Text> = topics.iter().map(|topic| topic.name.clone()).collect();
+    let denied = caller.deny_creations(shard, &mut names, |name| name);
+    let denied: Vec<&str> = denied.iter().map(Text::as_str).collect();
     if denied.is_empty() { Ok(()) } else { Err(format!("Unauthorized to CREATE on topics {}", denied.join(", "))) }
 }
 

@@ -88,6 +88,5 @@ fn validate_topics(shard: &Shard, caller: &Caller, topology: &StreamsGroupTopolo
 fn respond(shard: &mut Shard, request: &Request, result: Result<(Text, HeartbeatReply), Failure>) -> Step {
     let success = |(member, reply)| response::success(member, reply, request.version);
     let response = result.map_or_else(response::failure, success);
-    shard.context.metrics.error(request.key, response.error_code);
-    request.reply(&response)
+    request.reply_counted(shard, response.error_code, &response)
 }
