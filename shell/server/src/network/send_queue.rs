@@ -54,7 +54,10 @@ impl SendQueue {
             match part {
                 Part::Bytes(bytes) => self.push_bytes(bytes),
                 Part::File { length: 0, .. } => {}
-                Part::File { file, position, length } => self.push_file(file, position, length),
+                Part::File { length, .. } => {
+                    self.unsent += u64::from(length);
+                    self.queue.push_back(part);
+                }
             }
         }
     }
@@ -65,11 +68,6 @@ impl SendQueue {
             self.in_memory += bytes.len();
             self.queue.push_back(Part::Bytes(bytes));
         }
-    }
-
-    fn push_file(&mut self, file: LocalFile, position: u64, length: u32) {
-        self.unsent += u64::from(length);
-        self.queue.push_back(Part::File { file, position, length });
     }
 
     #[must_use]
@@ -105,37 +103,34 @@ impl SendQueue {
 
     fn flush(&mut self, stream: &TcpStream) -> io::Result<()> {
         while !self.queue.is_empty() {
-            let flow = match (self.flush_gathered(stream)?, self.queue.front_mut()) {
-                (Some(flow), _) => flow,
-                (None, None | Some(Part::Bytes(_))) => unreachable!("only a file range is not gathered"),
-                (None, Some(Part::File { file, position, length })) => {
-                    let want = (*length).min(FILE_CALL_BYTES_MAX) as usize;
-                    // A short transfer does not mean that the socket is full: the file may have ended.
-                    let call = || platform::send_file(stream, file.raw(), *position, want);
-                    let sent = attempt(stream, 0, call).inspect_err(|error| {
-                        if !is_peer_gone(error) {
-                            file.doubt();
-                        }
-                    });
-                    let Some(sent) = sent? else { return Ok(()) };
-                    let sent = u32::try_from(sent).expect("no more is sent than was requested");
-                    *position += u64::from(sent);
-                    *length -= sent;
-                    self.unsent -= u64::from(sent);
-                    if *length == 0 {
-                        self.queue.pop_front();
-                    }
-                    ControlFlow::Continue(())
-                }
+            let flow = match self.flush_gathered(stream)? {
+                Some(flow) => flow,
+                None => self.flush_file(stream)?,
             };
             if flow.is_break() {
                 return Ok(());
             }
         }
-        if self.queue.capacity() > KEPT_QUEUE {
-            self.queue = VecDeque::new();
-        }
+        self.shrink();
         Ok(())
+    }
+
+    /// Sends from the file range at the front of the queue in one call.
+    fn flush_file(&mut self, stream: &TcpStream) -> io::Result<ControlFlow<()>> {
+        let Some(Part::File { file, position, length }) = self.queue.front() else {
+            unreachable!("only a file range is not gathered")
+        };
+        let want = (*length).min(FILE_CALL_BYTES_MAX) as usize;
+        // A short transfer does not mean that the socket is full: the file may have ended.
+        let call = || platform::send_file(stream, file.raw(), *position, want);
+        let sent = attempt(stream, 0, call).inspect_err(|error| {
+            if !is_peer_gone(error) {
+                file.doubt();
+            }
+        });
+        let Some(sent) = sent? else { return Ok(ControlFlow::Break(())) };
+        self.advance(sent);
+        Ok(ControlFlow::Continue(()))
     }
 
     fn send_tls(&mut self, stream: &TcpStream, session: &mut Session) -> io::Result<()> {
@@ -175,53 +170,31 @@ impl SendQueue {
                 break;
             }
         }
+        self.shrink();
+        Ok(())
+    }
+
+    fn shrink(&mut self) {
         if self.queue.is_empty() && self.queue.capacity() > KEPT_QUEUE {
             self.queue = VecDeque::new();
         }
-        Ok(())
     }
 
     /// Moves queued data, including file ranges, into the plaintext buffer `space`. Returns the number of bytes.
     fn move_into(&mut self, space: &mut [u8]) -> io::Result<usize> {
         let mut filled = 0;
         while filled < space.len()
-            && let Some(front) = self.queue.front_mut()
+            && let Some(front) = self.queue.front()
         {
             let left = &mut space[filled..];
-            let (moved, is_done) = match front {
-                Part::Bytes(bytes) => {
-                    let count = bytes.len().min(left.len());
-                    left[..count].copy_from_slice(&bytes[..count]);
-                    bytes.advance(count);
-                    self.in_memory -= count;
-                    (count, bytes.is_empty())
-                }
-                Part::File { file, position, length } => {
-                    let want = left.len().min(*length as usize);
-                    let read = match copy_of(file, *position, *length) {
-                        Some(copy) => {
-                            left[..want].copy_from_slice(&copy[..want]);
-                            Ok(want)
-                        }
-                        None => file.read_at(*position, &mut left[..want]),
-                    };
-                    if !matches!(read, Ok(1..)) {
-                        file.doubt();
-                    }
-                    let read = read.map_err(|error| io::Error::other(error.to_string()))?;
-                    let read = u32::try_from(read).expect("no more is read than was requested");
-                    if read == 0 {
-                        return Err(truncated_error());
-                    }
-                    *position += u64::from(read);
-                    *length -= read;
-                    (read as usize, *length == 0)
-                }
+            let moved = match front {
+                Part::Bytes(bytes) => copy_prefix(bytes, left),
+                Part::File { file, position, length } => match copy_of(file, *position, *length) {
+                    Some(copy) => copy_prefix(&copy, left),
+                    None => read_prefix(file, *position, *length, left)?,
+                },
             };
-            if is_done {
-                self.queue.pop_front();
-            }
-            self.unsent -= moved as u64;
+            self.advance(moved);
             filled += moved;
         }
         Ok(filled)
@@ -252,12 +225,12 @@ impl SendQueue {
         let Some(sent) = attempt(stream, want, || platform::send(stream, slices, more))? else {
             return Ok(Some(ControlFlow::Break(())));
         };
-        self.sent(sent);
+        self.advance(sent);
         Ok(Some(if sent < want { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }))
     }
 
     /// Drops `sent` bytes from the front of the queue.
-    fn sent(&mut self, mut sent: usize) {
+    fn advance(&mut self, mut sent: usize) {
         self.unsent -= sent as u64;
         while sent > 0
             && let Some(front) = self.queue.front_mut()
@@ -282,6 +255,25 @@ impl SendQueue {
             }
         }
     }
+}
+
+/// Copies as much of `bytes` as fits. Returns the number of bytes.
+fn copy_prefix(bytes: &[u8], into: &mut [u8]) -> usize {
+    let count = bytes.len().min(into.len());
+    into[..count].copy_from_slice(&bytes[..count]);
+    count
+}
+
+/// Reads as much of a file range as fits. Returns the number of bytes.
+fn read_prefix(file: &LocalFile, position: u64, length: u32, into: &mut [u8]) -> io::Result<usize> {
+    let want = into.len().min(length as usize);
+    let error = match file.read_at(position, &mut into[..want]) {
+        Ok(0) => truncated_error(),
+        Ok(read) => return Ok(read),
+        Err(error) => io::Error::other(error.to_string()),
+    };
+    file.doubt();
+    Err(error)
 }
 
 /// The bytes of a small file range. One that cannot be read completely is sent as a file range, which fails.
