@@ -321,10 +321,8 @@ fn settings(
     environment: &[(String, String)],
     has_zookeeper: bool,
 ) -> Result<Settings, Vec<String>> {
-    let read = |given: &[sources::RawSetting]| {
-        Settings::read(given.iter().map(|given| (given.name.as_str(), given.value.as_str())))
-    };
-    let directories = data_dirs(&read(&given)?, environment).map(|(directories, _)| directories).unwrap_or_default();
+    let directories =
+        data_dirs(&sources::parse(&given)?, environment).map(|(directories, _)| directories).unwrap_or_default();
     bootstrap::complete(&mut given, &directories).map_err(|problem| vec![problem])?;
     if has_zookeeper {
         bootstrap::keep_generated_broker_id(&mut given, &directories);
@@ -337,7 +335,7 @@ fn settings(
             _ => {}
         }
     }
-    read(&given)
+    sources::parse(&given)
 }
 
 /// Only `vltava.http.password`, for a probe that lacks the node's flags.
@@ -378,13 +376,9 @@ fn http(
             let error = |error| format!("vltava.http.listen: {error}");
             let https_address = text.strip_prefix(HTTPS);
             let address = Address::parse(https_address.unwrap_or(text)).map_err(error)?;
-            let access = https_address.map(|_| {
-                security::door(
-                    &security::ListenerSettings::new(settings, own, "HTTP"),
-                    SecurityProtocol::Ssl,
-                    &ListenerAccess::default(),
-                )
-            });
+            let values = security::ListenerSettings::new(settings, own, "HTTP");
+            let access =
+                https_address.map(|_| security::door(&values, SecurityProtocol::Ssl, &ListenerAccess::default()));
             let tls = access.transpose().map_err(error)?.and_then(|access| access.tls);
             Ok(Some(Http { address, is_set: true, tls, password }))
         }

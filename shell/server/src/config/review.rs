@@ -46,8 +46,7 @@ fn review_startup(described: &[(String, Option<String>)]) -> Review {
         if value.is_none() && has_prefix && is_plugin(name) {
             review.hidden_plugins.push(name.clone());
         } else if value.is_some() || !has_prefix && find(ResourceKind::Broker, name).is_none() {
-            let value = value.clone().unwrap_or_default();
-            given.push(RawSetting { name: name.clone(), value, place: PLACE.to_owned() });
+            given.push(RawSetting::new(name, value.as_deref().unwrap_or_default(), PLACE));
         }
     }
     // One invalid setting would hide the problems of the others, so the rest is read again without it.
@@ -72,8 +71,7 @@ fn review_startup(described: &[(String, Option<String>)]) -> Review {
 
 fn read(given: &[RawSetting]) -> Result<(Settings, ListenerOverrides), Vec<String>> {
     let gathered = sources::gather(&Options::default(), given.to_vec(), &[])?;
-    let settings = Settings::read(gathered.settings.iter().map(|given| (given.name.as_str(), given.value.as_str())))?;
-    Ok((settings, gathered.of_listeners))
+    Ok((sources::parse(&gathered.settings)?, gathered.of_listeners))
 }
 
 /// Whether a message contains the whole name of a setting.

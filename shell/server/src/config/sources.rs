@@ -5,7 +5,7 @@ use super::Options;
 use super::listener_variables::ListenerNames;
 use super::security::{self, ListenerOverrides};
 use super::zookeeper::{self, ZooKeeper};
-use broker::config::{ResourceKind, find, foreign, nearest};
+use broker::config::{ResourceKind, Settings, find, foreign, nearest};
 use std::path::Path;
 use vltava_client::sources::{Providers, is_setting_name, parse_properties, read_properties_text};
 
@@ -25,6 +25,14 @@ pub struct RawSetting {
 pub const IMAGE_DEFAULT: &str = "derived from the KAFKA_* variables";
 
 impl RawSetting {
+    pub fn new(name: impl Into<String>, value: impl Into<String>, place: impl Into<String>) -> RawSetting {
+        RawSetting { name: name.into(), value: value.into(), place: place.into() }
+    }
+
+    pub fn of_variable(name: impl Into<String>, value: &str, variable: &str) -> RawSetting {
+        RawSetting::new(name, value, format!("the environment variable {variable}"))
+    }
+
     pub fn is_image_default(&self) -> bool {
         self.place == IMAGE_DEFAULT
     }
@@ -186,11 +194,9 @@ pub fn from_file(path: &Path) -> Result<Vec<RawSetting>, String> {
     let shown = path.display();
     let text = read_properties_text(path).map_err(|error| format!("cannot read --config {shown}: {error}"))?;
     let properties = parse_properties(&text).map_err(|problem| format!("{shown}, {problem}"))?;
-    let given = properties.into_iter().map(|property| RawSetting {
-        name: property.name,
-        value: property.value.trim_end().to_owned(),
-        place: format!("{shown}, line {}", property.line),
-    });
+    let given = properties
+        .into_iter()
+        .map(|it| RawSetting::new(it.name, it.value.trim_end(), format!("{shown}, line {}", it.line)));
     Ok(given.collect())
 }
 
@@ -202,11 +208,7 @@ pub(super) fn from_environment(environment: &[(String, String)]) -> Vec<RawSetti
         let plain = variable[PREFIX.len()..].to_ascii_lowercase().replace('_', ".").replace("..", "_");
         let ours = format!("{OWN}{plain}");
         let is_ours = find(ResourceKind::Broker, &plain).is_none() && find(ResourceKind::Broker, &ours).is_some();
-        RawSetting {
-            name: if is_ours { ours } else { plain },
-            value: value.clone(),
-            place: format!("the environment variable {variable}"),
-        }
+        RawSetting::of_variable(if is_ours { ours } else { plain }, value, variable)
     });
     given.collect()
 }
@@ -247,10 +249,7 @@ fn from_flags(options: &Options) -> Vec<RawSetting> {
         ("controller.quorum.bootstrap.servers", "--join", options.join.clone()),
         ("log.dirs", "--data-dir", options.data_dir.as_ref().map(path)),
     ];
-    let given = flags.into_iter().filter_map(|(name, flag, value)| {
-        Some(RawSetting { name: name.to_owned(), value: value?, place: flag.to_owned() })
-    });
-    given.collect()
+    flags.into_iter().filter_map(|(name, flag, value)| Some(RawSetting::new(name, value?, flag))).collect()
 }
 
 fn from_sets(options: &Options, problems: &mut Vec<String>) -> Vec<RawSetting> {
@@ -259,13 +258,13 @@ fn from_sets(options: &Options, problems: &mut Vec<String>) -> Vec<RawSetting> {
         // After a wrong separator, the rest may be a password.
         let start = set.trim().split([':', ' ', '\t', '=']).next().unwrap_or_default();
         match set.split_once('=').filter(|(name, _)| name.trim() == start) {
-            Some((name, value)) => given.push(RawSetting {
-                name: name.trim().to_owned(),
-                value: value.trim().to_owned(),
-                place: format!("--set {}", name.trim()),
-            }),
+            Some((_, value)) => given.push(RawSetting::new(start, value.trim(), format!("--set {start}"))),
             None => problems.push(format!("--set {start}: expected key=value")),
         }
     }
     given
+}
+
+pub fn parse(given: &[RawSetting]) -> Result<Settings, Vec<String>> {
+    Settings::read(given.iter().map(|given| (given.name.as_str(), given.value.as_str())))
 }

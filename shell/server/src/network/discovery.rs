@@ -124,7 +124,7 @@ pub fn running_cluster_id(config: &Config) -> Result<Option<Text>, String> {
 fn has_metadata(config: &Config, nodes: &[(Address, Text)]) -> bool {
     let security = config.join_security.clone();
     let probe = move |node: &Address| {
-        let found = with_client(node, &security, async |_, versions| Ok(versions.features)).ok()?;
+        let found = node_versions(node, &security)?.features;
         found.features.get("metadata.version").map(|feature| feature.level > 0)
     };
     in_parallel(nodes.iter().map(|(node, _)| node.clone()).collect(), 2 * TIMEOUT, probe).contains(&true)
@@ -149,7 +149,7 @@ pub fn refuse_outdated_peers(config: &Config) -> Result<(), String> {
     let refusal = move |node: &Address| {
         // A client would retry a refused connection until its timeout.
         connect(node).ok()?;
-        let versions = with_client(node, &security, async |_, versions| Ok(versions)).ok()?;
+        let versions = node_versions(node, &security)?;
         let feature_max = |name: &str| versions.features.features.get(name).map(|feature| feature.supported.1);
         broker::upgrade::check_peer(&node.to_string(), feature_max, versions.lists_own_apis).err()
     };
@@ -163,17 +163,15 @@ pub fn refuse_unsupported_cluster(config: &Config) -> Result<(), String> {
     }
     let security = config.join_security.clone();
     let refusal = move |node: &Address| {
-        let versions = with_client(node, &security, async |_, versions| Ok(versions)).ok()?;
+        let versions = node_versions(node, &security)?;
         if versions.is_zookeeper_broker || versions.is_migrating_from_zookeeper {
             return Some(format!(
                 "{node} runs Apache Kafka with ZooKeeper, which Vltava cannot join. Finish the migration to KRaft, or stop all \
                  brokers and run `vltava takeover`"
             ));
         }
-        broker::takeover::refuse_features(
-            versions.features.features.iter().map(|(name, feature)| (name.as_str(), feature.level)),
-        )
-        .err()
+        let levels = versions.features.features.iter().map(|(name, feature)| (name.as_str(), feature.level));
+        broker::takeover::refuse_features(levels).err()
     };
     in_parallel(peers(config), TIMEOUT, refusal).pop().map_or(Ok(()), Err)
 }
@@ -242,7 +240,7 @@ pub fn restored_cluster_id(config: &Config, nodes: Vec<Address>) -> Option<Text>
 fn has_forked_quorum(node: &Address, security: &[(String, Secret)], wait: Duration) -> bool {
     let deadline = Instant::now() + wait;
     loop {
-        if let Ok(found) = with_client(node, security, async |_, versions| Ok(versions.features))
+        if let Some(found) = node_versions(node, security).map(|versions| versions.features)
             && let Some(offset) = found.epoch.filter(|offset| *offset >= 0)
         {
             return offset >= FORK_OFFSETS && found.features.get("kraft.version").is_some_and(|it| it.level > 0);
@@ -380,4 +378,8 @@ fn exchange(stream: &mut TcpStream, request: &[u8]) -> Result<Bytes, String> {
     let mut response = vec![0; length];
     stream.read_exact(&mut response).map_err(text)?;
     Ok(Bytes::from(response))
+}
+
+fn node_versions(node: &Address, security: &[(String, Secret)]) -> Option<NodeVersions> {
+    with_client(node, security, async |_, versions| Ok(versions)).ok()
 }

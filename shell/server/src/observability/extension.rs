@@ -82,23 +82,24 @@ impl NodeView {
 
     /// The cluster's ACLs. `None` if this node has no current metadata, or its first shard does not respond.
     pub async fn acls(&self) -> Option<AclIndex> {
-        let (reply, acls) = oneshot::channel();
-        self.shards.first()?.send(Mail::Acls { reply }).ok()?;
-        timeout(RESPONSE_MAX, acls).await.ok()?.ok()?
+        self.request(|reply| Mail::Acls { reply }).await?
     }
 
     /// The metadata that authentication on a listener needs, under the same conditions as `acls`.
     pub async fn access(&self, listener: &str) -> Option<AccessState> {
-        let (reply, access) = oneshot::channel();
-        self.shards.first()?.send(Mail::Access { listener: listener.to_owned(), reply }).ok()?;
-        timeout(RESPONSE_MAX, access).await.ok()?.ok()?
+        self.request(|reply| Mail::Access { listener: listener.to_owned(), reply }).await?
     }
 
     /// The time that this node acts on, in milliseconds since 1970. `None` if its first shard does not respond.
     pub async fn cluster_time_ms(&self) -> Option<i64> {
-        let (reply, time) = oneshot::channel();
-        self.shards.first()?.send(Mail::Time { reply }).ok()?;
-        timeout(RESPONSE_MAX, time).await.ok()?.ok()
+        self.request(|reply| Mail::Time { reply }).await
+    }
+
+    /// The response of the first shard, if it comes in time.
+    async fn request<T>(&self, mail: impl FnOnce(oneshot::Sender<T>) -> Mail) -> Option<T> {
+        let (reply, response) = oneshot::channel();
+        self.shards.first()?.send(mail(reply)).ok()?;
+        timeout(RESPONSE_MAX, response).await.ok()?.ok()
     }
 
     /// `None` if a shard does not respond.

@@ -146,14 +146,12 @@ impl Translation {
     }
 
     fn set(&mut self, name: &str, value: &str, variable: &str) {
-        let place = format!("the environment variable {variable}");
-        self.settings.push(RawSetting { name: name.to_owned(), value: value.to_owned(), place });
+        self.settings.push(RawSetting::of_variable(name, value, variable));
     }
 
     fn set_default(&mut self, name: &str, value: &str) {
         if self.setting(name).is_none() {
-            let place = IMAGE_DEFAULT.to_owned();
-            self.settings.push(RawSetting { name: name.to_owned(), value: value.to_owned(), place });
+            self.settings.push(RawSetting::new(name, value, IMAGE_DEFAULT));
         }
     }
 

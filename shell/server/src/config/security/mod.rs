@@ -62,12 +62,11 @@ pub fn secure(
     settings: &Settings,
     own: &ListenerOverrides,
     listeners: &mut [Listener],
-    peer: Option<&mut Listener>,
+    mut peer: Option<&mut Listener>,
 ) -> Result<OutboundSecurity, Vec<String>> {
     let endpoint = |listener: &Listener| (Text::from(listener.name.as_str()), listener.protocol);
     let between_brokers = between_brokers(settings, listeners).map(endpoint);
     let mut problems = Vec::new();
-    let mut peer = peer;
     for listener in listeners.iter_mut().chain(peer.as_deref_mut()) {
         match door(&ListenerSettings::new(settings, own, &listener.name), listener.protocol, &listener.door) {
             Ok(door) => listener.door = door,
@@ -166,15 +165,8 @@ pub fn door(
         |all: Overrides| -> Overrides { all.into_iter().filter(|(name, _)| name.contains("oauthbearer")).collect() };
     let applied = previous.policy.as_ref().and_then(|policy| policy.overrides.clone()).unwrap_or_default();
     let is_unchanged = of_oauth(applied) == of_oauth(settings.settings.dynamic_security(Some(settings.listener)));
-    let judge = |settings: &ListenerSettings<'_>| match previous
-        .gate
-        .as_ref()
-        .and_then(|gate| gate.judge.clone())
-        .filter(|_| is_unchanged)
-    {
-        Some(judge) => Ok(judge),
-        None => token_validator(settings),
-    };
+    let unchanged = previous.gate.as_ref().and_then(|gate| gate.judge.clone()).filter(|_| is_unchanged);
+    let judge = |settings: &ListenerSettings<'_>| unchanged.clone().map_or_else(|| token_validator(settings), Ok);
     let gate = protocol.is_sasl().then(|| settings.gate(judge)).transpose()?.map(Arc::new);
     let is_ajar = tls.is_some() && settings.settings.get(setting!(OPTIONAL));
     Ok(ListenerAccess { tls, gate, is_ajar, policy: None })

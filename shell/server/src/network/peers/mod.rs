@@ -235,13 +235,7 @@ impl Link {
             None => self.reader.borrow_mut().read(context, &ResponseSink { link: self, transport, owner }),
         };
         owner.end_turn();
-        match read {
-            Poll::Ready(Err(End(reason))) => {
-                Poll::Ready(Err(reason.unwrap_or_else(|| "connection closed by the peer".into())))
-            }
-            Poll::Ready(Ok(())) => Poll::Ready(Ok(())),
-            Poll::Pending => Poll::Pending,
-        }
+        read.map_err(|End(reason)| reason.unwrap_or_else(|| "connection closed by the peer".into()))
     }
 }
 

@@ -17,6 +17,7 @@ const RECEIVE_BYTES: usize = 128 << 10;
 /// keeps the ciphertext in memory.
 pub(super) const SEND_BYTES: usize = 128 << 10;
 
+#[derive(Default)]
 pub struct Session {
     /// Whether kernel TLS may be used.
     pub may_use_ktls: bool,
@@ -33,12 +34,14 @@ pub struct Session {
     failure: Option<Error>,
 }
 
+#[derive(Default)]
 enum End {
     Server(Box<UnbufferedServerConnection>),
     Client(Box<UnbufferedClientConnection>),
     /// The kernel encrypts outgoing data.
     KernelSession(Box<KernelSession>),
     /// The handover to the kernel failed.
+    #[default]
     Lost,
 }
 
@@ -69,23 +72,11 @@ enum Outgoing<'a> {
 
 impl Session {
     pub fn of_server(connection: UnbufferedServerConnection) -> Session {
-        Session::new(End::Server(Box::new(connection)))
+        Session { end: End::Server(Box::new(connection)), ..Session::default() }
     }
 
     pub fn of_client(connection: UnbufferedClientConnection) -> Session {
-        Session::new(End::Client(Box::new(connection)))
-    }
-
-    fn new(end: End) -> Session {
-        Session {
-            may_use_ktls: false,
-            is_reader: false,
-            end,
-            held: Vec::new(),
-            own: Ciphertext::default(),
-            is_over: false,
-            failure: None,
-        }
+        Session { end: End::Client(Box::new(connection)), ..Session::default() }
     }
 
     /// `None` once the connection was handed over to the kernel.
