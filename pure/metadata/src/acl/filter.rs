@@ -8,30 +8,17 @@ const ANY_CODE: i8 = 1;
 /// The pattern type that selects every pattern that matches a name.
 const MATCH: i8 = 2;
 
-/// Holds the raw wire codes. An unknown code matches nothing.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Filter {
-    pub resource_type: i8,
-    pub resource_name: Option<Text>,
-    pub pattern_type: i8,
-    pub principal: Option<Text>,
-    pub host: Option<Text>,
-    pub operation: i8,
-    pub permission_type: i8,
-}
-
-impl Default for Filter {
-    /// Matches all ACLs.
-    fn default() -> Filter {
-        Filter {
-            resource_type: ANY_CODE,
-            resource_name: None,
-            pattern_type: ANY_CODE,
-            principal: None,
-            host: None,
-            operation: ANY_CODE,
-            permission_type: ANY_CODE,
-        }
+types::with_defaults! {
+    /// Holds the raw wire codes. An unknown code matches nothing. The default matches all ACLs.
+    #[derive(Clone, Debug, PartialEq, Eq)]
+    pub struct Filter {
+        pub resource_type: i8 = ANY_CODE,
+        pub resource_name: Option<Text> = None,
+        pub pattern_type: i8 = ANY_CODE,
+        pub principal: Option<Text> = None,
+        pub host: Option<Text> = None,
+        pub operation: i8 = ANY_CODE,
+        pub permission_type: i8 = ANY_CODE,
     }
 }
 

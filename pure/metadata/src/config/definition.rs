@@ -281,6 +281,7 @@ impl Definition {
     }
 
     fn check(&self, given: &str, value: &Value) -> Result<(), String> {
+        let refuse = |reason: &str| Err(self.refuse(given, reason));
         let range = |low: f64, high: f64, at: f64| {
             let reason = if at.is_nan() {
                 "Value must be a number".to_owned()
@@ -291,31 +292,29 @@ impl Definition {
             } else {
                 return Ok(());
             };
-            Err(self.refuse(given, &reason))
+            refuse(&reason)
         };
         match (self.valid, value) {
             (Valid::AtLeast(low) | Valid::Between(low, _), Value::Integer(at)) if *at < low => {
-                Err(self.refuse(given, &format!("Value must be at least {low}")))
+                refuse(&format!("Value must be at least {low}"))
             }
-            (Valid::NotZero, Value::Integer(0)) => {
-                Err(self.refuse(given, "Value must be at least 1, or -1 for no limit"))
-            }
+            (Valid::NotZero, Value::Integer(0)) => refuse("Value must be at least 1, or -1 for no limit"),
             (Valid::Between(_, high), Value::Integer(at)) if *at > high => {
-                Err(self.refuse(given, &format!("Value must be no more than {high}")))
+                refuse(&format!("Value must be no more than {high}"))
             }
             (Valid::GzipLevel, Value::Integer(at)) if *at != -1 && !(1..=9).contains(at) => {
-                Err(self.refuse(given, "Value must be between 1 and 9 or equal to -1"))
+                refuse("Value must be between 1 and 9 or equal to -1")
             }
             (Valid::Fraction(low, high), Value::Real(at)) => range(low, high, *at),
             (Valid::Any, Value::Real(at)) => range(f64::NEG_INFINITY, f64::INFINITY, *at),
             (Valid::OneOf(known), Value::Text(text)) if !known.contains(&text.as_str()) => {
-                Err(self.refuse(given, &format!("String must be one of: {}", known.join(", "))))
+                refuse(&format!("String must be one of: {}", known.join(", ")))
             }
             (Valid::OneOfIgnoringCase(known), Value::Text(text))
                 if !known.iter().any(|word| word.eq_ignore_ascii_case(text)) =>
             {
                 let known = known.join(", ");
-                Err(self.refuse(given, &format!("String must be one of (case insensitive): {known}")))
+                refuse(&format!("String must be one of (case insensitive): {known}"))
             }
             (Valid::ListOf(known), Value::List(words)) => {
                 match words.iter().find(|word| !known.contains(&word.as_str())) {
@@ -323,18 +322,16 @@ impl Definition {
                     None => Ok(()),
                 }
             }
-            (Valid::NotEmpty, Value::Text(text)) if text.is_empty() => {
-                Err(self.refuse(given, "String must be non-empty"))
-            }
+            (Valid::NotEmpty, Value::Text(text)) if text.is_empty() => refuse("String must be non-empty"),
             (Valid::ThrottledReplicas, Value::List(words)) if !are_throttled_replicas(words) => {
                 let shape = "'*' or a comma-separated list of PARTITION:BROKER";
                 Err(self.refuse(&format!("[{given}]"), &format!("{} must be {shape}", self.name)))
             }
             (Valid::OffsetReset, Value::Text(text)) if super::OffsetReset::parse(text).is_none() => {
-                Err(self.refuse(given, "the strategy must be latest, earliest or by_duration:PnDTnHnMn.nS"))
+                refuse("the strategy must be latest, earliest or by_duration:PnDTnHnMn.nS")
             }
             (Valid::Counts, Value::Text(text)) => match split(text).find(|pair| !is_count(pair)) {
-                Some(pair) => Err(self.refuse(given, &format!("`{pair}` is not ADDRESS:COUNT"))),
+                Some(pair) => refuse(&format!("`{pair}` is not ADDRESS:COUNT")),
                 None => Ok(()),
             },
             (Valid::Networks, Value::List(words)) => {

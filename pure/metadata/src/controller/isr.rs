@@ -43,9 +43,7 @@ fn alter_one(
     leader: NodeId,
     request: &IsrChange,
 ) -> Result<(Option<Record>, PartitionState), ErrorCode> {
-    let Some(topic) = image.topic(request.partition.topic) else {
-        return Err(ErrorCode::UNKNOWN_TOPIC_ID);
-    };
+    let topic = image.topic(request.partition.topic).ok_or(ErrorCode::UNKNOWN_TOPIC_ID)?;
     let partition = topic.partition(request.partition.partition).ok_or(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION)?;
     check(image, leader, partition, request)?;
     let rules = Rules::new(image, settings);

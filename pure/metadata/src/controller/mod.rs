@@ -39,7 +39,7 @@ use crate::config::{Overrides, Resource, Settings};
 use crate::delta::Delta;
 use crate::generated::{AbortTransactionRecord, NoOpRecord, Record, UserScramCredentialRecord};
 use crate::image::Image;
-use crate::{KafkaRelease, remote_storage};
+use crate::{KafkaRelease, backup_history, remote_storage};
 use log_reports::LogReports;
 use std::collections::BTreeSet;
 use types::{Instant, NodeId, Rng, Text};
@@ -131,7 +131,7 @@ impl Controller {
     pub fn decide(&mut self, command: &Command, rng: &mut Rng) -> Decision {
         let (mut records, reply) = self.dispatch(command, rng);
         records.extend(balancing::note_placements(&self.image, &self.settings, command, &records));
-        records.extend(crate::backup_history::acceptance_record(&self.image, &records));
+        records.extend(backup_history::acceptance_record(&self.image, &records));
         let (level, had_vltava) = (self.image.finalized_level(), self.image.has_run_vltava());
         let has_past = self.image.topic_count() > 0 || self.image.brokers().next().is_some();
         let before = records.iter().any(|record| matches!(record, Record::Config(_))).then(|| self.image.clone());
@@ -160,10 +160,7 @@ impl Controller {
                 let (records, created) = topics::create(image, settings, self.oldest_kafka(), topics, rng);
                 (kept(records, *validate_only), Reply::CreateTopics(created))
             }
-            Command::DeleteTopics { topics } => {
-                let (records, deleted) = delete::delete(image, settings, topics);
-                (records, Reply::DeleteTopics(deleted))
-            }
+            Command::DeleteTopics { topics } => replying(delete::delete(image, settings, topics), Reply::DeleteTopics),
             Command::CreatePartitions { topics, validate_only } => {
                 let (records, created) = partitions::create(image, topics, rng);
                 (kept(records, *validate_only), Reply::CreatePartitions(created))
@@ -194,11 +191,10 @@ impl Controller {
             }
             Command::FenceBroker { broker, epoch } => {
                 let current = image.broker(*broker).filter(|broker| broker.epoch == *epoch && !broker.fenced);
-                let records = current.map(|broker| brokers::fence(image, settings, broker));
-                (records.unwrap_or_default(), Reply::FenceBroker)
+                without_result(current.map(|broker| brokers::fence(image, settings, broker)).unwrap_or_default())
             }
             Command::SetDemotion { broker, demotion } => {
-                (conditions::set_demotion(image, settings, *broker, demotion.as_ref()), Reply::FenceBroker)
+                without_result(conditions::set_demotion(image, settings, *broker, demotion.as_ref()))
             }
             Command::BeginMaintenance(request) => {
                 split(conditions::begin_maintenance((image, settings), &self.voters, request), Reply::Maintenance)
@@ -206,22 +202,15 @@ impl Controller {
             Command::EndMaintenance { node } => {
                 (conditions::end_maintenance(image, settings, *node), Reply::Maintenance(Ok(Reserved::default())))
             }
-            Command::FenceAll => (brokers::fence_all(image, settings), Reply::FenceBroker),
-            Command::ProtectBucket => (Vec::from_iter(remote_storage::protect(image, settings)), Reply::FenceBroker),
-            Command::EndBackupWriter { offset } => {
-                (Vec::from_iter(crate::backup_history::end_writer_record(image, *offset)), Reply::FenceBroker)
-            }
-            Command::ReportBackups { failing } => {
-                (Vec::from_iter(crate::backup_history::failing_record(image, *failing)), Reply::FenceBroker)
-            }
-            Command::BackedUp { offset } => {
-                (Vec::from_iter(crate::backup_history::backed_up_record(image, *offset)), Reply::FenceBroker)
-            }
-            Command::ClaimBackups(claim) => (crate::backup_history::claim(image, settings, *claim), Reply::FenceBroker),
+            Command::FenceAll => without_result(brokers::fence_all(image, settings)),
+            Command::ProtectBucket => without_result(remote_storage::protect(image, settings)),
+            Command::EndBackupWriter { offset } => without_result(backup_history::end_writer_record(image, *offset)),
+            Command::ReportBackups { failing } => without_result(backup_history::failing_record(image, *failing)),
+            Command::BackedUp { offset } => without_result(backup_history::backed_up_record(image, *offset)),
+            Command::ClaimBackups(claim) => without_result(backup_history::claim(image, settings, *claim)),
             Command::Rest { broker, epoch } => {
                 let current = image.broker(*broker).filter(|broker| broker.epoch == *epoch && !broker.fenced);
-                let records = current.map(|broker| vec![brokers::registration_change(broker, 1, 1)]);
-                (records.unwrap_or_default(), Reply::FenceBroker)
+                without_result(current.map(|broker| brokers::registration_change(broker, 1, 1)))
             }
             Command::UnregisterBroker { broker } => {
                 let records = brokers::unregister(image, settings, *broker);
@@ -235,9 +224,8 @@ impl Controller {
                 split(isr::alter(image, settings, *broker, *epoch, partitions), Reply::AlterPartition)
             }
             Command::ElectLeaders { kind, partitions } => {
-                let (records, elected) =
-                    elections::elect((image, settings), &self.reports, *kind, partitions.as_deref());
-                (records, Reply::ElectLeaders(elected))
+                let elected = elections::elect((image, settings), &self.reports, *kind, partitions.as_deref());
+                replying(elected, Reply::ElectLeaders)
             }
             Command::PlanElections { partitions } => {
                 let plans = partitions.iter().map(|named| elections::plan((image, settings), &self.reports, named));
@@ -275,25 +263,15 @@ impl Controller {
             }
             Command::RaiseInternalReplication => {
                 let planned = internal_replication::plan(image, settings);
-                let (records, reassigned) = reassignments::alter(image, settings, &planned, true);
-                (records, Reply::AlterPartitionReassignments(reassigned))
+                replying(reassignments::alter(image, settings, &planned, true), Reply::AlterPartitionReassignments)
             }
             Command::UpdateFeatures { updates, validate_only } => {
                 let records = features::update(image, settings, updates);
                 split(records.map(|records| (kept(records, *validate_only), ())), Reply::UpdateFeatures)
             }
-            Command::CreateAcls { acls } => {
-                let (records, created) = acls::create(image, acls, rng);
-                (records, Reply::CreateAcls(created))
-            }
-            Command::DeleteAcls { filters } => {
-                let (records, deleted) = acls::delete(image, filters);
-                (records, Reply::DeleteAcls(deleted))
-            }
-            Command::AlterPasswords { changes } => {
-                let (records, altered) = users::alter(image, changes);
-                (records, Reply::AlterPasswords(altered))
-            }
+            Command::CreateAcls { acls } => replying(acls::create(image, acls, rng), Reply::CreateAcls),
+            Command::DeleteAcls { filters } => replying(acls::delete(image, filters), Reply::DeleteAcls),
+            Command::AlterPasswords { changes } => replying(users::alter(image, changes), Reply::AlterPasswords),
             Command::SetToken(token) => (users::set_token(token), Reply::Tokens),
             Command::RemoveTokens { ids } => (users::remove_tokens(image, ids), Reply::Tokens),
             Command::AlterQuotas { changes, validate_only } => {
@@ -339,6 +317,15 @@ fn split<T>(
         Ok((records, value)) => (records, reply(Ok(value))),
         Err(refused) => (Vec::new(), reply(Err(refused))),
     }
+}
+
+fn replying<T>((records, results): (Vec<Record>, T), reply: impl FnOnce(T) -> Reply) -> (Vec<Record>, Reply) {
+    (records, reply(results))
+}
+
+/// The decision of a command that has nothing to report. All of these share one reply.
+fn without_result(records: impl IntoIterator<Item = Record>) -> (Vec<Record>, Reply) {
+    (Vec::from_iter(records), Reply::FenceBroker)
 }
 
 /// The image after `records`, for a decision that builds on them.

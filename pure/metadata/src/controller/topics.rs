@@ -82,6 +82,7 @@ struct Internal {
 }
 
 fn internal(settings: &Settings, name: &Text) -> Option<Internal> {
+    let number = |setting: Setting<i64>| Text::from(settings.get(setting).to_string());
     // Kafka allows smaller segments here than for other topics; our own must pass the same validation.
     let segment_bytes = |setting: Setting<i64>| Text::from(settings.get(setting).max(1 << 20).to_string());
     let codec = |setting: Setting<i64>| {
@@ -113,10 +114,7 @@ fn internal(settings: &Settings, name: &Text) -> Option<Internal> {
                 ("compression.type", Text::from_static("uncompressed")),
                 ("segment.bytes", segment_bytes(setting!("transaction.state.log.segment.bytes"))),
                 ("unclean.leader.election.enable", Text::from_static("false")),
-                (
-                    "min.insync.replicas",
-                    Text::from(settings.get(setting!("transaction.state.log.min.isr")).to_string()),
-                ),
+                ("min.insync.replicas", number(setting!("transaction.state.log.min.isr"))),
             ],
         });
     }
@@ -129,10 +127,7 @@ fn internal(settings: &Settings, name: &Text) -> Option<Internal> {
                 ("cleanup.policy", Text::from_static("delete")),
                 ("compression.type", codec(setting!("share.coordinator.state.topic.compression.codec"))),
                 ("segment.bytes", segment_bytes(setting!("share.coordinator.state.topic.segment.bytes"))),
-                (
-                    "min.insync.replicas",
-                    Text::from(settings.get(setting!("share.coordinator.state.topic.min.isr")).to_string()),
-                ),
+                ("min.insync.replicas", number(setting!("share.coordinator.state.topic.min.isr"))),
                 ("retention.ms", Text::from_static("-1")),
                 // A broker-wide size limit would delete state that is in use.
                 ("retention.bytes", Text::from_static("-1")),

@@ -9,7 +9,7 @@ use crate::generated::{
 use crate::image::Image;
 use crate::users::{SCRAM_SHA_256, SCRAM_SHA_512, parse_credential};
 use crate::{cluster_state, upgrade};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use types::Text;
 
 /// As in Kafka: fewer are insecure, and more let one authentication delay others.
@@ -35,17 +35,16 @@ impl PasswordChange {
 type UserResults = Vec<(Text, Result<(), Refused>)>;
 
 pub(super) fn alter(image: &Image, changes: &[PasswordChange]) -> (Vec<Record>, UserResults) {
-    let mut named: BTreeMap<&Text, usize> = BTreeMap::new();
-    changes.iter().for_each(|change| *named.entry(change.subject().0).or_default() += 1);
+    let repeated = super::repeated(changes.iter().map(|change| change.subject().0));
     let (mut records, mut results, mut seen) = (Vec::new(), Vec::new(), BTreeSet::new());
     for change in changes {
         let (user, _) = change.subject();
         if !seen.insert(user) {
             continue;
         }
-        let altered = match named[user] {
-            1 => validate(image, change),
-            _ => refuse!(DUPLICATE_RESOURCE, "The request changes the user more than once."),
+        let altered = match repeated.contains(user) {
+            false => validate(image, change),
+            true => refuse!(DUPLICATE_RESOURCE, "The request changes the user more than once."),
         };
         if altered.is_ok() {
             records.push(match change {
