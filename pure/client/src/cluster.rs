@@ -95,6 +95,9 @@ pub enum Failure {
     Denied,
 }
 
+/// How a call ended.
+pub(crate) type Outcome = Result<Response, Failure>;
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Peer {
     Bootstrap(usize),
@@ -532,7 +535,7 @@ impl Cluster {
     }
 
     /// Whether a FindCoordinator response contradicts the cached address. `NOT_COORDINATOR` alone prompts no refresh.
-    fn shows_moved_coordinator(&self, result: &Result<Response, Failure>) -> bool {
+    fn shows_moved_coordinator(&self, result: &Outcome) -> bool {
         let Ok(Response::FindCoordinator(response)) = result else { return false };
         let batched = response.coordinators.first().map(|it| (it.node_id, &it.host, it.port));
         let (node, host, port) = batched.unwrap_or((response.node_id, &response.host, response.port));

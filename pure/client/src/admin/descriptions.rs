@@ -1,7 +1,7 @@
 //! Requests that describe a group of any type, with its epochs, assignments and tasks.
 
 use super::groups::{DescribeConsumerGroup, DescribeGroup, GroupMember, ListedGroup};
-use super::request::{AdminRequest, Refused, to_topic_partition};
+use super::request::{AdminRequest, Refused, topic_partitions};
 use crate::TopicPartition;
 use std::collections::{BTreeMap, BTreeSet};
 use types::{ErrorCode, PartitionIndex, Text};
@@ -320,6 +320,5 @@ fn tasks(assignment: &streams::Assignment) -> Tasks {
 
 /// Flattens and sorts the partitions of several topics.
 fn partitions<'a>(topics: impl Iterator<Item = (&'a Text, &'a Vec<i32>)>) -> Vec<TopicPartition> {
-    let all = topics.flat_map(|(name, indexes)| indexes.iter().map(move |index| to_topic_partition(name, *index)));
-    all.collect::<BTreeSet<_>>().into_iter().collect()
+    topic_partitions(topics).collect::<BTreeSet<_>>().into_iter().collect()
 }

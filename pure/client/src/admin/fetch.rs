@@ -5,6 +5,7 @@ use crate::TopicPartition;
 use bytes::Bytes;
 use types::{LeaderEpoch, Offset, TopicId};
 use wire::fetch_request::{FetchPartition, FetchTopic};
+use wire::fetch_response::PartitionData;
 use wire::{FetchRequest, Records, Request, Response};
 
 const FETCH_BYTES_MAX: i32 = 1 << 20;
@@ -37,16 +38,19 @@ impl AdminRequest for FetchBatches {
     }
 
     fn read(&self, response: Response) -> Result<Bytes, Refused> {
-        let Response::Fetch(response) = response else { return Err(Refused::foreign()) };
-        Refused::check(response.error_code, None)?;
-        // A throttled response has no partitions.
-        let Some(partition) = response.responses.into_iter().flat_map(|topic| topic.partitions).next() else {
-            return Ok(Bytes::new());
-        };
-        Refused::check(partition.error_code, None)?;
-        match partition.records {
+        match only_partition(response)?.records {
             Some(Records::Bytes(bytes)) => Ok(bytes),
             Some(Records::External { .. }) | None => Ok(Bytes::new()),
         }
     }
+}
+
+/// The data of the one partition that was fetched.
+pub(super) fn only_partition(response: Response) -> Result<PartitionData, Refused> {
+    let Response::Fetch(response) = response else { return Err(Refused::foreign()) };
+    Refused::check(response.error_code, None)?;
+    // A throttled response has no partitions.
+    let partition = response.responses.into_iter().flat_map(|topic| topic.partitions).next().unwrap_or_default();
+    Refused::check(partition.error_code, None)?;
+    Ok(partition)
 }

@@ -1,9 +1,9 @@
 //! Requests that find coordinators, list, describe and delete groups, and remove members.
 
-use super::request::{AdminRequest, Refused};
+use super::request::{AdminRequest, Refused, topic_partitions};
 use crate::TopicPartition;
 use crate::consumer::decode_assignment;
-use types::{ErrorCode, NodeId, PartitionIndex, Text};
+use types::{ErrorCode, NodeId, Text};
 use wire::leave_group_request::MemberIdentity;
 use wire::{
     ConsumerGroupDescribeRequest, DeleteGroupsRequest, DescribeGroupsRequest, FindCoordinatorRequest,
@@ -151,12 +151,15 @@ impl AdminRequest for DescribeConsumerGroup {
         let Response::ConsumerGroupDescribe(response) = response else { return Err(Refused::foreign()) };
         let group = response.groups.first().ok_or_else(Refused::foreign)?;
         Refused::check(group.error_code, group.error_message.as_ref())?;
+        let assigned = |assignment: &wire::consumer_group_describe_response::Assignment| {
+            topic_partitions(assignment.topic_partitions.iter().map(|it| (&it.topic_name, &it.partitions))).collect()
+        };
         let member = |known: &wire::consumer_group_describe_response::Member| GroupMember {
             id: known.member_id.to_string(),
             instance_id: known.instance_id.as_ref().map(Text::to_string),
             client_id: known.client_id.to_string(),
             host: known.client_host.to_string(),
-            assignment: known.assignment.topic_partitions.iter().flat_map(assigned_partitions).collect(),
+            assignment: assigned(&known.assignment),
         };
         Ok(Group {
             id: group.group_id.to_string(),
@@ -166,13 +169,6 @@ impl AdminRequest for DescribeConsumerGroup {
             members: group.members.iter().map(member).collect(),
         })
     }
-}
-
-fn assigned_partitions(
-    topic: &wire::consumer_group_describe_response::TopicPartitions,
-) -> impl Iterator<Item = TopicPartition> {
-    let name = topic.topic_name.detached();
-    topic.partitions.iter().map(move |partition| (name.clone(), PartitionIndex(*partition)))
 }
 
 /// Removes members from a group, by member id or, for static members, by instance id. They may rejoin.

@@ -58,7 +58,7 @@ pub use reassignments::{AlterReassignments, AlterReplicaLogDirs, ElectLeaders, L
 pub use records::{ActiveProducer, DeleteRecords, DescribeProducers};
 pub use repair::{ElectionPlan, PlanElections, ScrubReplicas, ScrubState};
 pub use request::{AdminRequest, PartitionResults, Refused};
-pub(crate) use request::{by_topic, indexes_by_topic, to_topic_partition};
+pub(crate) use request::{by_topic, indexes_by_topic, to_topic_partition, topic_partitions};
 pub use share_offsets::{AlterShareOffsets, DeleteShareOffsets, ListShareOffsets, ShareOffset};
 pub use supervision::{CheckStop, ClusterPlan, DescribeHealth, DescribePlan, HealthIssue, PlannedMove, StopReason};
 pub use topics::{

@@ -1,7 +1,9 @@
 //! Requests that list, describe and abort transactions and fence producers.
 
 use super::groups::coordinator;
-use super::request::{AdminRequest, PartitionResults, Refused, each, indexes_by_topic, to_topic_partition};
+use super::request::{
+    AdminRequest, PartitionResults, Refused, each, indexes_by_topic, to_topic_partition, topic_partitions,
+};
 use crate::TopicPartition;
 use types::{NodeId, Text, Timestamp};
 use wire::write_txn_markers_request::{WritableTxnMarker, WritableTxnMarkerTopic};
@@ -117,9 +119,6 @@ impl AdminRequest for DescribeTransaction {
         let Response::DescribeTransactions(response) = response else { return Err(Refused::foreign()) };
         let known = response.transaction_states.first().ok_or_else(Refused::foreign)?;
         Refused::check(known.error_code, None)?;
-        let of_topic = |topic: &wire::describe_transactions_response::TopicData| -> Vec<TopicPartition> {
-            topic.partitions.iter().map(|index| to_topic_partition(&topic.topic, *index)).collect()
-        };
         let client = known.unknown_tagged_fields.iter().find(|(tag, _)| *tag == CLIENT_TAG);
         Ok(TransactionState {
             id: known.transactional_id.to_string(),
@@ -128,7 +127,7 @@ impl AdminRequest for DescribeTransaction {
             started_at: Some(Timestamp(known.transaction_start_time_ms)).filter(|at| at.0 >= 0),
             producer_id: known.producer_id,
             producer_epoch: known.producer_epoch,
-            partitions: known.topics.iter().flat_map(of_topic).collect(),
+            partitions: topic_partitions(known.topics.iter().map(|it| (&it.topic, &it.partitions))).collect(),
             client: client.map(|(_, name)| String::from_utf8_lossy(name).into_owned()),
         })
     }

@@ -1,6 +1,7 @@
 //! A Fetch request that tells which batches a `read_committed` consumer would skip.
 
 use super::FetchBatches;
+use super::fetch::only_partition;
 use super::request::{AdminRequest, Refused};
 use record::{Batches, Header};
 use types::Offset;
@@ -39,10 +40,7 @@ impl AdminRequest for FetchVisibility {
     }
 
     fn read(&self, response: Response) -> Result<Self::Answer, Refused> {
-        let Response::Fetch(response) = response else { return Err(Refused::foreign()) };
-        Refused::check(response.error_code, None)?;
-        let partition = response.responses.into_iter().flat_map(|topic| topic.partitions).next().unwrap_or_default();
-        Refused::check(partition.error_code, None)?;
+        let partition = only_partition(response)?;
         let Some(Records::Bytes(bytes)) = &partition.records else { return Ok(Vec::new()) };
         let mut aborted = partition.aborted_transactions.unwrap_or_default();
         let mut classify = |header: Header| {

@@ -2,7 +2,7 @@
 
 use super::TopicPartition;
 use super::assignor::Member;
-use crate::admin::{indexes_by_topic, to_topic_partition};
+use crate::admin::{indexes_by_topic, topic_partitions};
 use bytes::Bytes;
 use std::collections::BTreeSet;
 use types::Text;
@@ -12,12 +12,6 @@ use wire::{ConsumerProtocolAssignment, ConsumerProtocolSubscription};
 /// Versions only append fields, and readers ignore those that they do not know.
 const SUBSCRIPTION_VERSION: i16 = 3;
 const ASSIGNMENT_VERSION: i16 = 0;
-
-fn topic_partitions<'a>(
-    topics: impl Iterator<Item = (&'a Text, &'a Vec<i32>)>,
-) -> impl Iterator<Item = TopicPartition> {
-    topics.flat_map(|(topic, indexes)| indexes.iter().map(|index| to_topic_partition(topic, *index)))
-}
 
 pub fn encode_subscription(member: &Member) -> Bytes {
     use wire::consumer_protocol_subscription::TopicPartition;

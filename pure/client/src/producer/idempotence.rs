@@ -2,7 +2,7 @@
 
 use super::partition_queue::PartitionQueue;
 use super::{Producer, SendError};
-use crate::cluster::{Call, Failure, Target};
+use crate::cluster::{Call, Failure, Outcome, Target};
 use types::{ErrorCode, Now, ProducerEpoch, ProducerId};
 use wire::{InitProducerIdRequest, Response};
 
@@ -61,13 +61,12 @@ impl<T: Default> Producer<T> {
         }
     }
 
-    pub(super) fn on_producer_id(&mut self, now: Now, result: &Result<Response, Failure>) {
+    pub(super) fn on_producer_id(&mut self, now: Now, result: &Outcome) {
         self.identity = Identity::Wanted;
         let refused = match result {
             Ok(Response::InitProducerId(response)) if response.error_code.is_ok() => {
                 self.identity_failed = 0;
-                let epoch = ProducerEpoch(response.producer_epoch);
-                return self.identity = Identity::Known(ProducerId(response.producer_id), epoch);
+                return self.identity.become_known(response.producer_id, response.producer_epoch);
             }
             Ok(Response::InitProducerId(response)) => response.error_code,
             Err(Failure::Unsupported) => ErrorCode::UNSUPPORTED_VERSION,

@@ -103,7 +103,7 @@ impl Client {
     /// Returns the size of each of a topic's replicas on live brokers.
     pub async fn replica_sizes(&self, topic: &Topic) -> Result<Vec<(NodeId, ReplicaSize)>, Error> {
         let mut nodes: BTreeSet<NodeId> = topic.partitions.iter().flat_map(|known| known.replicas.clone()).collect();
-        let overview = self.call(Target::Any, DescribeTopics { names: Some(Vec::new()) }).await?;
+        let overview = self.overview_of(Vec::new()).await?;
         nodes.retain(|node| overview.brokers.iter().any(|broker| broker.node == *node));
         let partitions: Vec<TopicPartition> =
             topic.partitions.iter().map(|known| (topic.name.clone(), known.index)).collect();

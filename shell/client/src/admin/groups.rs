@@ -11,7 +11,7 @@ impl Client {
     pub async fn groups(&self) -> Result<Vec<ListedGroup>, Error> {
         let mut groups = BTreeSet::new();
         for broker in self.overview().await?.brokers {
-            groups.extend(self.call(Target::Node(broker.node), ListGroups).await?);
+            groups.extend(self.groups_on(broker.node).await?);
         }
         Ok(groups.into_iter().collect())
     }

@@ -16,8 +16,7 @@ impl Client {
     /// # Errors
     /// [`Error::Refused`] with `UNKNOWN_TOPIC_OR_PARTITION` if it does not exist.
     pub async fn topic(&self, name: impl Into<Text>) -> Result<Topic, Error> {
-        let request = DescribeTopics { names: Some(vec![name.into()]) };
-        let overview = self.call(Target::Any, request).await?;
+        let overview = self.overview_of(vec![name.into()]).await?;
         let unknown = || Error::of_code(client::ErrorCode::UNKNOWN_TOPIC_OR_PARTITION);
         let topic = overview.topics.into_iter().next().ok_or_else(unknown)?;
         if topic.error.is_ok() { Ok(topic) } else { Err(Error::of_code(topic.error)) }

@@ -74,6 +74,13 @@ pub(crate) fn to_topic_partition(topic: &Text, partition: i32) -> TopicPartition
     (topic.detached(), PartitionIndex(partition))
 }
 
+/// The inverse of `indexes_by_topic`.
+pub(crate) fn topic_partitions<'a>(
+    topics: impl Iterator<Item = (&'a Text, &'a Vec<i32>)>,
+) -> impl Iterator<Item = TopicPartition> {
+    topics.flat_map(|(topic, indexes)| indexes.iter().map(|index| to_topic_partition(topic, *index)))
+}
+
 /// A Kafka error code with an optional message.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Refused {

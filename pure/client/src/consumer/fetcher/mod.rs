@@ -140,6 +140,11 @@ impl PartitionState {
     fn has_more(&self) -> bool {
         self.end.is_some_and(|end| end > self.next().offset)
     }
+
+    /// Whether a poll can read from its queue.
+    fn has_records(&self) -> bool {
+        !self.is_paused && self.state != State::Stuck && !self.queue.is_empty()
+    }
 }
 
 const NO_POSITION: Position = Position { offset: Offset::NONE, epoch: LeaderEpoch::NONE };
@@ -288,7 +293,7 @@ impl Fetcher {
     }
 
     pub fn has_records(&self, partition: &TopicPartition) -> bool {
-        self.states.get(partition).is_some_and(|it| !it.is_paused && it.state != State::Stuck && !it.queue.is_empty())
+        self.states.get(partition).is_some_and(PartitionState::has_records)
     }
 
     /// Makes the next polls take only this partition.
@@ -313,12 +318,7 @@ impl Fetcher {
         let mut has_room = false;
         let least_bytes = self.enough_bytes(usize::MAX);
         while let Some(partition) = self.turn.front() {
-            let partition_state = self
-                .states
-                .get_mut(partition)
-                .filter(|partition_state| !partition_state.is_paused && partition_state.state != State::Stuck);
-            let Some(partition_state) = partition_state.filter(|partition_state| !partition_state.queue.is_empty())
-            else {
+            let Some(partition_state) = self.states.get_mut(partition).filter(|it| it.has_records()) else {
                 self.turn.pop_front();
                 continue;
             };

@@ -2,7 +2,7 @@
 
 use super::{Fetcher, InFlightFetch, Mode, PartitionState, Reset, State};
 use crate::admin::to_topic_partition;
-use crate::cluster::{Call, Cluster, Failure};
+use crate::cluster::{Call, Cluster, Failure, Outcome};
 use crate::consumer::buffer::{Buffer, Ends, Position};
 use crate::consumer::notices::Cause;
 use crate::consumer::{ConsumerEvent, ConsumerNotice, Context, TopicPartition};
@@ -12,7 +12,7 @@ use wire::*;
 
 impl Fetcher {
     /// Handles a response. Returns whether the call was the fetcher's.
-    pub fn on_response(&mut self, context: &mut Context, call: Call, result: &Result<Response, Failure>) -> bool {
+    pub fn on_response(&mut self, context: &mut Context, call: Call, result: &Outcome) -> bool {
         if let Some(partitions) = self.lookups.remove(&call) {
             match result {
                 Ok(Response::ListOffsets(response)) => self.listed(context, call, response),
@@ -200,14 +200,8 @@ impl Fetcher {
         self.response_count += 1;
         let bytes_before = self.response_bytes;
         for topic in &response.responses {
-            let by_id = || {
-                pending
-                    .offsets
-                    .iter()
-                    .find(|(_, target)| target.topic == topic.topic_id)
-                    .map(|(topic_partition, _)| topic_partition.0.clone())
-            };
-            let name = if topic.topic.is_empty() { by_id() } else { Some(topic.topic.clone()) };
+            let by_id = || pending.offsets.iter().find(|(_, it)| it.topic == topic.topic_id).map(|((name, _), _)| name);
+            let name = if topic.topic.is_empty() { by_id() } else { Some(&topic.topic) };
             let Some(name) = name else { continue };
             for partition in &topic.partitions {
                 let topic_partition = (name.clone(), PartitionIndex(partition.partition_index));

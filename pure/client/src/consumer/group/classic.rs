@@ -1,7 +1,7 @@
 //! The classic group protocol: JoinGroup, assignment by the leader, SyncGroup and heartbeats.
 
 use super::{Group, Phase, millis};
-use crate::cluster::{Cluster, Failure, Target};
+use crate::cluster::{Cluster, Failure, Outcome, Target};
 use crate::consumer::assignor::{Assignor, Member};
 use crate::consumer::fetcher::Fetcher;
 use crate::consumer::protocol::{
@@ -159,12 +159,7 @@ impl Group {
         self.next_heartbeat = context.now.at.plus_ms(self.options.heartbeat_ms);
     }
 
-    pub(super) fn on_join_response(
-        &mut self,
-        context: &mut Context,
-        fetcher: &mut Fetcher,
-        result: &Result<Response, Failure>,
-    ) {
+    pub(super) fn on_join_response(&mut self, context: &mut Context, fetcher: &mut Fetcher, result: &Outcome) {
         self.phase = Phase::Unjoined;
         let response = match result {
             Ok(Response::JoinGroup(response)) => response,
@@ -212,12 +207,7 @@ impl Group {
         self.sync(context, node, Vec::new());
     }
 
-    pub(super) fn on_sync_response(
-        &mut self,
-        context: &mut Context,
-        fetcher: &mut Fetcher,
-        result: &Result<Response, Failure>,
-    ) {
+    pub(super) fn on_sync_response(&mut self, context: &mut Context, fetcher: &mut Fetcher, result: &Outcome) {
         self.phase = Phase::Unjoined;
         let response = match result {
             Ok(Response::SyncGroup(response)) if response.error_code.is_ok() => response,

@@ -3,7 +3,7 @@
 use super::responses::cause_of;
 use super::{Group, Phase};
 use crate::admin::Refused;
-use crate::cluster::{Failure, Target};
+use crate::cluster::{Failure, Outcome, Target};
 use crate::consumer::buffer::Position;
 use crate::consumer::fetcher::{Fetcher, Mode};
 use crate::consumer::offsets::{self, Commit, OffsetAndMetadata};
@@ -133,13 +133,7 @@ impl Group {
         if code.is_ok() && !self.awaiting_offsets.is_empty() { ErrorCode::COORDINATOR_LOAD_IN_PROGRESS } else { code }
     }
 
-    pub(super) fn committed(
-        &mut self,
-        context: &mut Context,
-        fetcher: &mut Fetcher,
-        commit: Commit,
-        result: &Result<Response, Failure>,
-    ) {
+    pub(super) fn committed(&mut self, context: &mut Context, fetcher: &mut Fetcher, commit: Commit, result: &Outcome) {
         let code = cause_of(result);
         let result = match code {
             Ok(ErrorCode::NONE) => Ok(()),

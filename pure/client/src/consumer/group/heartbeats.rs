@@ -5,7 +5,7 @@
 use super::responses::is_refusal;
 use super::{Context, Fetcher, Group, Phase, TopicPartition, millis};
 use crate::admin::{indexes_by_topic, to_topic_partition};
-use crate::cluster::{Call, Cluster, Failure, Target};
+use crate::cluster::{Call, Cluster, Failure, Outcome, Target};
 use std::collections::{BTreeMap, BTreeSet};
 use types::{ErrorCode, NodeId, Text, TopicId, Uuid};
 use wire::consumer_group_heartbeat_request::TopicPartitions;
@@ -165,12 +165,7 @@ impl Group {
         }
     }
 
-    pub(super) fn on_heartbeat_response(
-        &mut self,
-        context: &mut Context,
-        fetcher: &mut Fetcher,
-        result: &Result<Response, Failure>,
-    ) {
+    pub(super) fn on_heartbeat_response(&mut self, context: &mut Context, fetcher: &mut Fetcher, result: &Outcome) {
         let is_joining = matches!(self.phase, Phase::Joining(_));
         if is_joining {
             self.phase = Phase::Unjoined;

@@ -2,7 +2,7 @@
 
 use super::{Group, Phase};
 use crate::admin::{Refused, coordinator};
-use crate::cluster::{Call, Failure};
+use crate::cluster::{Call, Failure, Outcome};
 use crate::consumer::fetcher::Fetcher;
 use crate::consumer::{CommitError, ConsumerEvent, ConsumerNotice, Context, offsets};
 use crate::error_codes::is_transient;
@@ -10,13 +10,7 @@ use types::{ErrorCode, Instant, Text};
 use wire::*;
 
 impl Group {
-    pub fn on_response(
-        &mut self,
-        context: &mut Context,
-        fetcher: &mut Fetcher,
-        call: Call,
-        result: &Result<Response, Failure>,
-    ) {
+    pub fn on_response(&mut self, context: &mut Context, fetcher: &mut Fetcher, call: Call, result: &Outcome) {
         if let Some(request) = self.retried_request(call) {
             self.note_result(context.now.at, request, result);
         }
@@ -71,7 +65,7 @@ impl Group {
         requests.into_iter().find_map(|(is_pending, request)| is_pending.then_some(request))
     }
 
-    fn note_result(&mut self, now: Instant, request: ApiKey, result: &Result<Response, Failure>) {
+    fn note_result(&mut self, now: Instant, request: ApiKey, result: &Outcome) {
         let cause = cause_of(result);
         let streak = self.streaks.entry(request).or_default();
         if matches!(cause, Ok(ErrorCode::NONE | ErrorCode::REBALANCE_IN_PROGRESS)) {
@@ -84,7 +78,7 @@ impl Group {
         }
     }
 
-    fn found(&mut self, context: &mut Context, fetcher: &mut Fetcher, result: &Result<Response, Failure>) {
+    fn found(&mut self, context: &mut Context, fetcher: &mut Fetcher, result: &Outcome) {
         if let Ok(Response::FindCoordinator(response)) = result {
             match coordinator(response) {
                 Ok(node) if context.cluster.brokers().any(|broker| broker.node == node) => {
@@ -204,7 +198,7 @@ pub(super) fn is_refusal(code: ErrorCode) -> bool {
 }
 
 /// The response's error or its first partition-level error, or else why there is no response.
-pub(super) fn cause_of(result: &Result<Response, Failure>) -> Result<ErrorCode, Failure> {
+pub(super) fn cause_of(result: &Outcome) -> Result<ErrorCode, Failure> {
     Ok(match result.as_ref().map_err(|failure| *failure)? {
         Response::Heartbeat(response) => response.error_code,
         Response::ConsumerGroupHeartbeat(response) => response.error_code,

@@ -4,7 +4,7 @@
 
 use super::{PartitionId, ShareEvent, rejection};
 use crate::admin::{AdminRequest, FindCoordinator, Refused, coordinator};
-use crate::cluster::{Call, Cluster, Failure, Target};
+use crate::cluster::{Call, Cluster, Failure, Outcome, Target};
 use std::collections::BTreeSet;
 use types::{ErrorCode, Instant, NodeId, PartitionIndex, Text, Uuid};
 use wire::{Response, ShareGroupHeartbeatRequest, ShareGroupHeartbeatResponse};
@@ -166,7 +166,7 @@ impl Membership {
         now: Instant,
         cluster: &mut Cluster,
         call: Call,
-        result: &Result<Response, Failure>,
+        result: &Outcome,
     ) -> Option<ShareEvent> {
         let outcome = if self.lookup.take_if(|lookup| *lookup == call).is_some() {
             self.on_coordinator(now, cluster, result)
@@ -185,12 +185,7 @@ impl Membership {
         self.on_error(error).map(ShareEvent::JoinFailed)
     }
 
-    fn on_coordinator(
-        &mut self,
-        now: Instant,
-        cluster: &mut Cluster,
-        result: &Result<Response, Failure>,
-    ) -> Result<(), Refused> {
+    fn on_coordinator(&mut self, now: Instant, cluster: &mut Cluster, result: &Outcome) -> Result<(), Refused> {
         let unavailable = || rejection(ErrorCode::COORDINATOR_NOT_AVAILABLE, None);
         let Ok(Response::FindCoordinator(response)) = result else { return Err(unavailable()) };
         let node = coordinator(response)?;

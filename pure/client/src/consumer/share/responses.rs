@@ -5,7 +5,7 @@ use super::acquisition::{Acquisition, Skipped};
 use super::session::{CLOSE_EPOCH, InFlight, OPEN_EPOCH};
 use super::{AcknowledgeError, AcquireMode, PartitionId, ShareConsumer, ShareEvent, Source, rejection};
 use crate::admin::Refused;
-use crate::cluster::{Call, Failure, Target};
+use crate::cluster::{Call, Failure, Outcome, Target};
 use crate::consumer::TopicPartition;
 use std::collections::BTreeMap;
 use types::{ErrorCode, Instant, LeaderEpoch, NodeId, PartitionIndex};
@@ -23,7 +23,7 @@ pub struct Backoff {
 type Results = BTreeMap<PartitionId, Refused>;
 
 impl ShareConsumer {
-    pub(super) fn on_session_response(&mut self, now: Instant, call: Call, result: &Result<Response, Failure>) {
+    pub(super) fn on_session_response(&mut self, now: Instant, call: Call, result: &Outcome) {
         let matched = self.sessions.iter_mut().find_map(|(node, session)| {
             Some((*node, session.epoch, session.in_flight.take_if(|request| request.call == call)?))
         });

@@ -2,7 +2,7 @@
 
 use super::{Context, Ending, Phase, Step, Transaction, TransactionError};
 use crate::admin::coordinator;
-use crate::cluster::{Call, Failure};
+use crate::cluster::{Call, Failure, Outcome};
 use crate::error_codes::is_transient;
 use crate::producer::Identity;
 use types::{ErrorCode, ProducerEpoch, ProducerId};
@@ -13,7 +13,7 @@ const CONCURRENT_WAIT_MS: u64 = 20;
 
 impl Transaction {
     /// Handles a response. Returns whether it is to this transaction's request.
-    pub fn on_response(&mut self, context: Context<'_>, call: Call, result: &Result<Response, Failure>) -> bool {
+    pub fn on_response(&mut self, context: Context<'_>, call: Call, result: &Outcome) -> bool {
         let Some((_, step)) = self.in_flight.take_if(|(pending, _)| *pending == call) else { return false };
         let (code, message) = match result {
             Ok(response) => match read(response, step) {
