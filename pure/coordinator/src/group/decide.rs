@@ -3,7 +3,7 @@
 use super::command::{Command, Join, JoinReply, LeaveReply, OffsetDeleteReply, OffsetFetchReply, Reply, SyncReply};
 use super::consumer::classic_members;
 use super::state::Group;
-use super::{Config, GroupType, Groups, Step, Token, Undo, admin, consumer, leave, offsets, records, share, streams};
+use super::{Config, GroupType, Groups, Step, Token, Undo, admin, consumer, offsets, records, share, streams};
 use types::limits::{GROUP_PROTOCOLS_MAX, GROUP_TEXT_BYTES_MAX, GROUPS_PER_PARTITION_MAX};
 use types::{ErrorCode, Text};
 
@@ -34,7 +34,8 @@ pub(super) fn decide(groups: &mut Groups, step: &mut Step, token: Token, command
         Command::Leave(command) => {
             let reply = match groups.get_mut(&command.group) {
                 Some(group) => group.leave(step, command),
-                None => leave::from_unknown_group(command),
+                // An empty group fails every member with UNKNOWN_MEMBER_ID.
+                None => Group::new(&command.group).leave(step, command),
             };
             step.respond_when_committed(token, Reply::Leave(reply));
         }
@@ -136,33 +137,27 @@ fn refuse_join(config: &Config, join: &Join, is_new: bool, groups: usize) -> Opt
 }
 
 /// Old clients commit and fetch offsets with an empty group id, but a group with members needs a non-empty one.
-pub(super) fn is_group_id_refused(command: &Command) -> bool {
-    let (group, may_be_empty) = match command {
-        Command::Join(command) => (&command.group, false),
-        Command::Sync(command) => (&command.group, false),
-        Command::Heartbeat(command) => (&command.group, false),
-        Command::Leave(command) => (&command.group, false),
-        Command::OffsetDelete(command) => (&command.group, false),
-        Command::OffsetCommit(command) => (&command.group, true),
-        Command::OffsetFetch(command) => (&command.group, true),
-        Command::ListGroups(_) | Command::DescribeGroups(_) | Command::DeleteGroups(_) => return false,
-        Command::Consumer(_) | Command::Share(_) | Command::Streams(_) => return false,
-    };
-    group.len() > GROUP_TEXT_BYTES_MAX || (group.is_empty() && !may_be_empty)
-}
-
-pub(super) fn refuse(command: Command, error: ErrorCode) -> Reply {
+pub(super) fn refuse_group_id(command: &Command) -> Option<Reply> {
+    let error = ErrorCode::INVALID_GROUP_ID;
+    let is_long = |group: &Text| group.len() > GROUP_TEXT_BYTES_MAX;
+    let is_invalid = |group: &Text| group.is_empty() || is_long(group);
     match command {
-        Command::Join(command) => Reply::Join(JoinReply::refused(command.member, error)),
-        Command::Sync(_) => Reply::Sync(SyncReply::refused(error)),
-        Command::Heartbeat(_) => Reply::Heartbeat(error),
-        Command::Leave(_) => Reply::Leave(LeaveReply { error, members: Vec::new() }),
-        Command::OffsetCommit(command) => Reply::OffsetCommit(offsets::fail_all(&command.topics, error)),
-        Command::OffsetFetch(_) => Reply::OffsetFetch(OffsetFetchReply { error, topics: Vec::new() }),
-        Command::OffsetDelete(_) => Reply::OffsetDelete(OffsetDeleteReply { error, topics: Vec::new() }),
-        Command::ListGroups(_) | Command::DescribeGroups(_) | Command::DeleteGroups(_) => {
-            unreachable!("these name no single group")
+        Command::Join(it) => is_invalid(&it.group).then(|| Reply::Join(JoinReply::refused(it.member.clone(), error))),
+        Command::Sync(it) => is_invalid(&it.group).then(|| Reply::Sync(SyncReply::refused(error))),
+        Command::Heartbeat(it) => is_invalid(&it.group).then_some(Reply::Heartbeat(error)),
+        Command::Leave(it) => is_invalid(&it.group).then(|| Reply::Leave(LeaveReply { error, members: Vec::new() })),
+        Command::OffsetDelete(it) => {
+            is_invalid(&it.group).then(|| Reply::OffsetDelete(OffsetDeleteReply { error, topics: Vec::new() }))
         }
-        Command::Consumer(_) | Command::Share(_) | Command::Streams(_) => unreachable!("these validate their group id"),
+        Command::OffsetCommit(it) => {
+            is_long(&it.group).then(|| Reply::OffsetCommit(offsets::fail_all(&it.topics, error)))
+        }
+        Command::OffsetFetch(it) => {
+            is_long(&it.group).then(|| Reply::OffsetFetch(OffsetFetchReply { error, topics: Vec::new() }))
+        }
+        // These name no single group.
+        Command::ListGroups(_) | Command::DescribeGroups(_) | Command::DeleteGroups(_) => None,
+        // These validate their group id.
+        Command::Consumer(_) | Command::Share(_) | Command::Streams(_) => None,
     }
 }

@@ -37,13 +37,3 @@ impl Group {
         Ok(())
     }
 }
-
-/// Fails every member with UNKNOWN_MEMBER_ID.
-pub(super) fn from_unknown_group(leave: Leave) -> LeaveReply {
-    let unknown = |leaver: LeavingMember| LeftMember {
-        member: leaver.member,
-        instance: leaver.instance,
-        error: ErrorCode::UNKNOWN_MEMBER_ID,
-    };
-    LeaveReply { error: ErrorCode::NONE, members: leave.members.into_iter().map(unknown).collect() }
-}

@@ -175,8 +175,7 @@ impl Coordinator {
 
     pub fn decide(&mut self, now: Now, token: Token, command: Command) -> Decision {
         assert!(self.is_loaded, "the broker rejects requests while a coordinator loads");
-        if decide::is_group_id_refused(&command) {
-            let reply = decide::refuse(command, ErrorCode::INVALID_GROUP_ID);
+        if let Some(reply) = decide::refuse_group_id(&command) {
             return Decision { now_replies: vec![(token, reply)], ..Decision::default() };
         }
         let changed = memory::changed_by(&command);

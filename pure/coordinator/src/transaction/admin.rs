@@ -23,12 +23,8 @@ impl Coordinator {
 
     #[must_use]
     pub fn counts(&self) -> Counts {
-        let mut counts = Counts { ids: self.transactions.len(), ..Counts::default() };
-        for (_, started) in self.open() {
-            counts.open += 1;
-            counts.oldest = Some(counts.oldest.map_or(started, |oldest| oldest.min(started)));
-        }
-        counts
+        let oldest = self.open().map(|(_, started_at)| started_at).min();
+        Counts { ids: self.transactions.len(), open: self.open.len(), oldest }
     }
 
     pub(super) fn describe(&self, id: &Text) -> Result<Described, ErrorCode> {

@@ -294,9 +294,7 @@ impl Machine for Coordinator {
         out.now_replies.extend(refused);
         for undo in decision.undo {
             match undo {
-                Undo::Changed(id) => {
-                    self.on_append_failed(&id, append, &mut out);
-                }
+                Undo::Changed(id) => self.on_append_failed(&id, append, &mut out),
                 Undo::Completed(id) => drop(self.timers.insert((now.at.plus_ms(RETRY_MS), Timer::Complete(id)))),
             }
         }

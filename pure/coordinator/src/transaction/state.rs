@@ -132,18 +132,8 @@ impl Metadata {
             };
             (Producer { epoch, ..self.producer }, last)
         };
-        Ok(Metadata {
-            producer,
-            previous_id: self.producer.id,
-            next_id: ProducerId::NONE,
-            last_epoch,
-            timeout_ms,
-            state: State::Empty,
-            partitions: BTreeSet::new(),
-            started_at: Timestamp::NONE,
-            updated_at: self.next_update_time(now),
-            bumps_epoch: false,
-        })
+        let empty = Metadata::new(producer.id, self.next_update_time(now));
+        Ok(Metadata { producer, previous_id: self.producer.id, last_epoch, timeout_ms, ..empty })
     }
 
     pub fn with_partitions(

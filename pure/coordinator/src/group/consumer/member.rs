@@ -87,7 +87,7 @@ impl Current {
 }
 
 /// Groups sorted partitions by topic.
-pub(super) fn by_topic<'a>(partitions: impl IntoIterator<Item = &'a TopicPartition>) -> Vec<TopicPartitions> {
+pub(in crate::group) fn by_topic<'a>(partitions: impl IntoIterator<Item = &'a TopicPartition>) -> Vec<TopicPartitions> {
     let mut topics: Vec<TopicPartitions> = Vec::new();
     for TopicPartition { topic, partition } in partitions {
         match topics.last_mut().filter(|last| last.topic == *topic) {

@@ -33,6 +33,7 @@ pub use command::{
     Command, Described, DescribedMember, DescribedTopic, Heartbeat, HeartbeatReply, Reply, TopicFilter, TopicPartitions,
 };
 pub use config::Config;
+pub(super) use member::by_topic;
 pub(super) use patterns::Resolutions;
 pub(super) use state::Group;
 

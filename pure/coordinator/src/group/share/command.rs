@@ -1,6 +1,7 @@
 //! Requests about share groups, and their replies.
 
 use crate::group::command::Failure;
+use crate::group::consumer;
 use std::collections::{BTreeMap, BTreeSet};
 use types::{ErrorCode, Offset, Text, TopicId, TopicPartition};
 
@@ -98,12 +99,5 @@ pub struct Subscription {
 /// Groups partitions as messages and records list them.
 #[must_use]
 pub fn by_topic(partitions: &Partitions) -> Vec<(TopicId, Vec<i32>)> {
-    let mut topics: Vec<(TopicId, Vec<i32>)> = Vec::new();
-    for TopicPartition { topic, partition } in partitions {
-        match topics.last_mut().filter(|(last, _)| last == topic) {
-            Some((_, indexes)) => indexes.push(partition.0),
-            None => topics.push((*topic, vec![partition.0])),
-        }
-    }
-    topics
+    consumer::by_topic(partitions).into_iter().map(|it| (it.topic, it.partitions)).collect()
 }

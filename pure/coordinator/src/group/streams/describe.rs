@@ -23,7 +23,7 @@ impl Group {
         };
         let configured = self.resolved.as_ref().map(|resolved| &*resolved.configured);
         Described {
-            state: stored.state().name(),
+            state: stored.state(),
             group_epoch: stored.metadata().epoch,
             assignment_epoch: stored.target_metadata().epoch,
             topology: stored.topology.as_ref().map(|topology| describe_topology(topology, configured)),

@@ -98,7 +98,7 @@ impl Protocol for Group {
     }
 
     fn state(&self) -> &'static str {
-        self.stored.state().name()
+        self.stored.state()
     }
 
     fn member_count(&self) -> usize {

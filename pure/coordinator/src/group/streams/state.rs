@@ -16,27 +16,6 @@ use types::{Text, Timestamp};
 /// The validated topology epoch of a group whose topics are not ready.
 pub(super) const NOT_VALIDATED: i32 = -1;
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum State {
-    Empty,
-    NotReady,
-    Assigning,
-    Reconciling,
-    Stable,
-}
-
-impl State {
-    pub fn name(self) -> &'static str {
-        match self {
-            State::Empty => "Empty",
-            State::NotReady => "NotReady",
-            State::Assigning => "Assigning",
-            State::Reconciling => "Reconciling",
-            State::Stable => "Stable",
-        }
-    }
-}
-
 /// The group epoch, and the inputs of the assignment whose change raises it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct GroupMetadata {
@@ -183,18 +162,18 @@ impl Stored {
         self.members.keys().chain(self.targets.keys()).chain(self.current.keys()).collect()
     }
 
-    pub fn state(&self) -> State {
+    pub fn state(&self) -> &'static str {
         let (metadata, target_epoch) = (self.metadata(), self.target_metadata().epoch);
         if self.members.is_empty() {
-            State::Empty
+            "Empty"
         } else if self.topology.as_ref().is_none_or(|it| it.epoch() != metadata.validated_topology_epoch) {
-            State::NotReady
+            "NotReady"
         } else if metadata.epoch > target_epoch {
-            State::Assigning
+            "Assigning"
         } else if self.current.values().all(|current| current.is_reconciled_to(target_epoch)) {
-            State::Stable
+            "Stable"
         } else {
-            State::Reconciling
+            "Reconciling"
         }
     }
 

@@ -1,7 +1,6 @@
 //! Random members, faults and topic changes, with the invariants of a streams group.
 
 use super::script::{App, Client, stored};
-use crate::group::streams::state::State;
 use crate::group::streams::tasks::Role;
 use std::collections::{BTreeMap, BTreeSet};
 use types::Rng;
@@ -145,7 +144,7 @@ impl Run {
         }
         self.compact_and_reload();
         let stored = stored(&self.app.fixture.coordinator).unwrap();
-        assert_eq!(stored.state(), State::Stable, "seed {}", self.seed);
+        assert_eq!(stored.state(), "Stable", "seed {}", self.seed);
         let owned = |(id, client): (&String, &Client)| {
             assert_eq!(client.owned, stored.targets[id.as_str()], "seed {}: {id}", self.seed);
             client.owned.len() as u64
