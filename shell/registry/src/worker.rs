@@ -1,6 +1,6 @@
 //! The registry's thread: brings the catalog up to date for each request, and stores its changes.
 
-use crate::api::error::{NOT_PERMITTED, STORE_ERROR};
+use crate::api::error::STORE_ERROR;
 use crate::api::{self, ApiError, Conditions, Decision, Request, Route};
 use crate::import::{self, Destination, Import};
 use crate::store::{Snapshot, Store, now_ms};
@@ -156,7 +156,7 @@ impl Worker {
         let mut decision = decide(&snapshot).await?;
         if import.is_dry_run && self.store.is_read_only(&snapshot).await? {
             let why = format!("another registry writes to {} in this cluster, or it is damaged", self.options.topic);
-            return Err(ApiError::new(NOT_PERMITTED, why));
+            return Err(ApiError::not_permitted(why));
         }
         while !(import.is_dry_run || decision.changes.is_empty() || reply.is_closed()) {
             decision = self.store.write(&decide).await?;

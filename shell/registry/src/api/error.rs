@@ -49,8 +49,12 @@ impl ApiError {
         ApiError { code, message: message.to_string() }
     }
 
+    pub fn not_permitted(message: impl Display) -> ApiError {
+        ApiError::new(NOT_PERMITTED, message)
+    }
+
     pub fn unsupported(what: impl Display) -> ApiError {
-        ApiError::new(NOT_PERMITTED, format!("{what} is not supported"))
+        ApiError::not_permitted(format!("{what} is not supported"))
     }
 
     pub fn no_subject(subject: &Subject) -> ApiError {

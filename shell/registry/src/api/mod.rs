@@ -248,7 +248,7 @@ impl Call<'_> {
             Mode::ReadOnly | Mode::ReadOnlyOverride => {
                 let what =
                     if subject.name().is_empty() { "The registry".to_owned() } else { format!("Subject {subject}") };
-                Err(ApiError::new(error::NOT_PERMITTED, format!("{what} is in read-only mode")))
+                Err(ApiError::not_permitted(format!("{what} is in read-only mode")))
             }
             Mode::Forward => Err(ApiError::unsupported("the mode FORWARD")),
         }

@@ -172,7 +172,7 @@ impl Call<'_> {
     pub(super) fn completed(&self, subject: &Subject, proposal: &Proposal) -> Result<Stored, ApiError> {
         let (given, config) = (&proposal.stored, &proposal.config);
         let latest = self.catalog.live_versions(subject).next_back().map(|(_, version)| &version.stored);
-        let invalid = |why| ApiError::new(NOT_PERMITTED, format!("in the configuration of '{subject}', {why}"));
+        let invalid = |why| ApiError::not_permitted(format!("in the configuration of '{subject}', {why}"));
         let metadata = given.metadata().or_else(|| latest?.metadata());
         let metadata = [
             config.get("defaultMetadata").map_err(invalid)?,

@@ -66,16 +66,16 @@ impl<'a> Call<'a> {
                 "The mirror link {link} copies this registry's schemas from its source, which assigns all ids and \
                  versions: register the schema there, or promote the link"
             );
-            return Err(ApiError::new(NOT_PERMITTED, message));
+            return Err(ApiError::not_permitted(message));
         }
         let (number, version) = match (self.require_writable(subject)? == Mode::Import, proposal.id) {
             (true, Some(id)) => self.import(subject, &proposal, id)?,
             (false, None) => self.evolve(subject, &proposal, stored)?,
             (true, None) => {
-                return Err(ApiError::new(NOT_PERMITTED, format!("Subject {subject} is not in read-write mode")));
+                return Err(ApiError::not_permitted(format!("Subject {subject} is not in read-write mode")));
             }
             (false, Some(_)) => {
-                return Err(ApiError::new(NOT_PERMITTED, format!("Subject {subject} is not in import mode")));
+                return Err(ApiError::not_permitted(format!("Subject {subject} is not in import mode")));
             }
         };
         if version.stored.metadata().is_some_and(|metadata| !metadata.sensitive.is_empty()) {
@@ -118,7 +118,7 @@ impl<'a> Call<'a> {
     fn next_number(&self, subject: &Subject) -> Result<i32, ApiError> {
         let last = self.catalog.versions(subject).next_back().map_or(0, |(number, _)| number);
         last.checked_add(1)
-            .ok_or_else(|| ApiError::new(NOT_PERMITTED, format!("Subject {subject} has used all version numbers")))
+            .ok_or_else(|| ApiError::not_permitted(format!("Subject {subject} has used all version numbers")))
     }
 
     fn evolve(
@@ -152,10 +152,8 @@ impl<'a> Call<'a> {
             Some(twin) => self.new_version(twin.id, twin.stored.clone()),
             None => {
                 let id = self.checkpoint.last_id.checked_add(1);
-                self.new_version(
-                    id.ok_or_else(|| ApiError::new(NOT_PERMITTED, "all schema ids are used"))?,
-                    Arc::new(stored),
-                )
+                let id = id.ok_or_else(|| ApiError::not_permitted("all schema ids are used"))?;
+                self.new_version(id, Arc::new(stored))
             }
         };
         Ok((number, version))
@@ -164,7 +162,7 @@ impl<'a> Call<'a> {
     /// The text is stored as it is given, because the source's clients and GUIDs depend on it.
     fn import(&mut self, subject: &Subject, proposal: &Proposal, id: i32) -> Result<(i32, Version), ApiError> {
         if id > IMPORTED_ID_MAX {
-            return Err(ApiError::new(NOT_PERMITTED, format!("an imported id is at most {IMPORTED_ID_MAX}")));
+            return Err(ApiError::not_permitted(format!("an imported id is at most {IMPORTED_ID_MAX}")));
         }
         let number = match proposal.version {
             Some(number @ 1..) => number,
@@ -173,7 +171,7 @@ impl<'a> Call<'a> {
         if let Some(taken) = self.catalog.version(&(subject.clone(), number)).filter(|it| it.id != id) {
             let message =
                 format!("Version {number} of '{subject}' has the id {}: delete it permanently first", taken.id);
-            return Err(ApiError::new(NOT_PERMITTED, message));
+            return Err(ApiError::not_permitted(message));
         }
         let same_id = self.catalog.uses(SchemaId::Id(id)).find(|(place, _)| place.0.context() == subject.context());
         let stored = match same_id {
@@ -181,7 +179,7 @@ impl<'a> Call<'a> {
             Some((_, version)) => {
                 let found = self.find(proposal, &[&proposal.stored], [(number, version)].into_iter())?;
                 let message = format!("Overwrite new schema with id {id} is not permitted.");
-                found.ok_or_else(|| ApiError::new(NOT_PERMITTED, message))?.1.stored.clone()
+                found.ok_or_else(|| ApiError::not_permitted(message))?.1.stored.clone()
             }
         };
         Ok((number, self.new_version(id, stored)))

@@ -86,10 +86,7 @@ impl Call<'_> {
             self.require(Action::Configure, &Subject::default())?;
             let is_in_use = self.catalog.all_versions().any(|(place, it)| !it.is_deleted && place.0.is_in(scope));
             if is_in_use && self.catalog.effective_mode(scope) != Mode::Import && !self.request.flag("force") {
-                return Err(ApiError::new(
-                    NOT_PERMITTED,
-                    "Cannot import since found existing subjects: set force=true",
-                ));
+                return Err(ApiError::not_permitted("Cannot import since found existing subjects: set force=true"));
             }
         }
         let value = Map::from_iter([("mode".to_owned(), json!(mode))]);

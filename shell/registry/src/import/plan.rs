@@ -1,7 +1,6 @@
 //! Decides the next batch of an import, without I/O.
 
 use super::{Import, SourceConfig, SourceVersion};
-use crate::api::error::NOT_PERMITTED;
 use crate::api::{ApiError, Conditions, Decision, IMPORTED_ID_MAX, config_value};
 use crate::catalog::{Config, Place, Version};
 use crate::records::{Change, Key};
@@ -26,7 +25,7 @@ struct Plan {
 /// Returns no changes once the import is complete. A conflict is reported only after everything else has been stored, so that
 /// one subject does not leave the records of all others without schemas.
 pub fn decide(catalog: &Catalog, import: &Import, conditions: &Conditions) -> Decision {
-    let refused = |why: String| Decision::failed(ApiError::new(NOT_PERMITTED, why));
+    let refused = |why: String| Decision::failed(ApiError::not_permitted(why));
     if !import.is_dry_run && conditions.history.link.is_none() {
         return refused("no mirror link copies schemas into this cluster".to_owned());
     }

@@ -12,7 +12,7 @@
 
 use super::topic::Leader;
 use super::{Connection, Failure, OWN_HEADER, REQUEST_TIMEOUT_MS, RETRY_TIME, Snapshot, Store};
-use crate::api::error::{NOT_PERMITTED, STORE_ERROR, TOO_LARGE};
+use crate::api::error::{STORE_ERROR, TOO_LARGE};
 use crate::api::{ApiError, Decision};
 use crate::records::NOOP_KEY;
 use std::time::Duration;
@@ -67,7 +67,7 @@ impl Store {
             return Ok(Some(decision));
         }
         if let Some(why) = self.obstacle(&leader, &snapshot).await? {
-            return Err(ApiError::new(NOT_PERMITTED, format!("This registry is read-only, because {why}")).into());
+            return Err(ApiError::not_permitted(format!("This registry is read-only, because {why}")).into());
         }
         let Some(sequence) = sequence else { return Ok(None) };
         let mut decision = decide(&snapshot).await?;
