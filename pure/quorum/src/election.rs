@@ -172,19 +172,16 @@ impl<D: Disk> Quorum<D> {
     /// leader time out together and often split the vote, and must not then wait for that leader to break the tie.
     fn silent_in_pre_vote(&self) -> BTreeSet<NodeId> {
         let Role::Prospective(ballot) = &self.role else { return BTreeSet::new() };
-        let is_silent =
-            |id: &NodeId| *id != self.config.node && !ballot.granted.contains(id) && !ballot.rejected.contains(id);
-        self.storage.voters().iter().map(|voter| voter.id).filter(is_silent).collect()
+        let is_silent = |id: &NodeId| !ballot.granted.contains(id) && !ballot.rejected.contains(id);
+        self.other_voters().map(|voter| voter.id).filter(is_silent).collect()
     }
 
     fn ballot(&mut self, now: Now) -> Ballot {
-        let me = self.config.node;
         let wait_ms = self.election_wait_ms();
-        let others = self.storage.voters().iter().map(|voter| voter.id).filter(|id| *id != me);
-        let own = self.is_voter().then_some(me);
+        let own = self.is_voter().then_some(self.config.node);
         Ballot {
             granted: own.into_iter().collect(),
-            due: others.map(|id| (id, now.at)).collect(),
+            due: self.other_voters().map(|voter| (voter.id, now.at)).collect(),
             deadline: now.at.plus_ms(wait_ms),
             ..Ballot::default()
         }
@@ -379,9 +376,7 @@ impl<D: Disk> Quorum<D> {
                 last_offset: self.storage.end(),
                 pre_vote,
             };
-            let to = Peer { node: Some(node), endpoint: voter.endpoint };
-            let timeout_ms = self.config.request_timeout_ms;
-            self.send(now, to, Call::Vote(vote), Purpose::Vote { pre_vote }, timeout_ms);
+            self.send_to_voter(now, voter, Call::Vote(vote), Purpose::Vote { pre_vote });
         }
     }
 
@@ -390,10 +385,8 @@ impl<D: Disk> Quorum<D> {
         if self.storage.synced() < self.storage.end() {
             return;
         }
-        let me = self.config.node;
-        let voters = self.storage.voters().iter().filter(|voter| voter.id != me);
         let mut known: Vec<Peer> =
-            voters.map(|voter| Peer { node: Some(voter.id), endpoint: voter.endpoint.clone() }).collect();
+            self.other_voters().map(|voter| Peer { node: Some(voter.id), endpoint: voter.endpoint.clone() }).collect();
         // An observer cannot tell whether the recorded or the configured addresses are stale.
         let is_unrecorded =
             |endpoint: &&_| !self.is_voter() && self.storage.voters().iter().all(|voter| voter.endpoint != **endpoint);
@@ -411,8 +404,7 @@ impl<D: Disk> Quorum<D> {
 
     fn send_probe(&mut self, now: Now, to: Peer, purpose: Purpose) {
         let call = Call::Fetch(Fetch { max_wait_ms: 0, max_bytes: 0, ..self.next_fetch() });
-        let timeout_ms = self.config.request_timeout_ms;
-        self.send(now, to, call, purpose, timeout_ms);
+        self.send(now, to, call, purpose, self.config.request_timeout_ms);
     }
 
     pub(crate) fn on_begin(&mut self, now: Now, token: u64, begin: BeginQuorumEpoch) {

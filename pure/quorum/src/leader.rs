@@ -24,10 +24,9 @@
 //! | Voter 1 at 103, last epoch 5 | Epoch 5 ends at 100 here. The fetch counts for nothing, and 1 truncates to 100. |
 
 use crate::control::{self, Control};
-use crate::interface::{AppendError, Output, Peer};
+use crate::interface::{AppendError, Output};
 use crate::message::{
-    BeginQuorumEpoch, Call, EndQuorumEpoch, EpochEnd, Fetch, FetchResponse, FetchSnapshot, FetchSnapshotResponse,
-    ReplicaKey, Response,
+    BeginQuorumEpoch, Call, EndQuorumEpoch, Fetch, FetchResponse, FetchSnapshot, ReplicaKey, Response,
 };
 use crate::quorum::{Purpose, Quorum};
 use crate::role::{LeaderState, Parked, Progress, Role, Waiting};
@@ -107,8 +106,12 @@ impl<D: Disk> Quorum<D> {
 
     pub(crate) fn append_control(&mut self, now: Now, records: &[Control]) -> Result<(), StorageError> {
         let batch = control::batch(Template::default(), now.wall, records);
+        self.append_batch(now, batch, records.len())
+    }
+
+    fn append_batch(&mut self, now: Now, batch: Bytes, records: usize) -> Result<(), StorageError> {
         self.storage.append(now, batch, self.epoch)?;
-        self.appended_records += records.len() as u64;
+        self.appended_records += records as u64;
         self.serve_parked(now);
         self.sync();
         Ok(())
@@ -127,13 +130,8 @@ impl<D: Disk> Quorum<D> {
         if builder.is_empty() {
             return Ok(self.storage.end());
         }
-        match self.storage.append(now, builder.finish(), epoch) {
-            Ok(()) => {
-                self.appended_records += records.len() as u64;
-                self.serve_parked(now);
-                self.sync();
-                Ok(self.storage.end())
-            }
+        match self.append_batch(now, builder.finish(), records.len()) {
+            Ok(()) => Ok(self.storage.end()),
             Err(StorageError::Retriable(why)) => Err(AppendError::Refused(why)),
             Err(fatal @ StorageError::Fatal(_)) => {
                 self.on_storage_error(fatal);
@@ -150,10 +148,10 @@ impl<D: Disk> Quorum<D> {
             return;
         }
         match self.storage.fit(fetch.offset, fetch.last_epoch) {
-            Fit::Diverging(end) => self.reply_diverging(token, end),
-            Fit::Snapshot(id) => {
-                self.reply_fetch(token, FetchResponse { snapshot: Some(id), ..self.empty_fetch() });
+            Fit::Diverging(end) => {
+                self.reply_fetch(token, FetchResponse { diverging: Some(end), ..self.empty_fetch() })
             }
+            Fit::Snapshot(id) => self.reply_fetch(token, FetchResponse { snapshot: Some(id), ..self.empty_fetch() }),
             Fit::Valid => {
                 self.note_fetch(now, fetch.replica, Some(fetch.offset));
                 self.advance(now);
@@ -162,10 +160,6 @@ impl<D: Disk> Quorum<D> {
                 self.respond_or_park(now, token, fetch);
             }
         }
-    }
-
-    fn reply_diverging(&mut self, token: u64, end: EpochEnd) {
-        self.reply_fetch(token, FetchResponse { diverging: Some(end), ..self.empty_fetch() });
     }
 
     /// Checks that this node is the leader of the request's epoch.
@@ -192,13 +186,9 @@ impl<D: Disk> Quorum<D> {
 
     fn empty_fetch(&self) -> FetchResponse {
         FetchResponse {
-            error: ErrorCode::NONE,
-            leader: self.view(),
             high_watermark: self.announced_high_watermark(),
             log_start_offset: self.storage.start(),
-            diverging: None,
-            snapshot: None,
-            records: Bytes::new(),
+            ..FetchResponse::empty(ErrorCode::NONE, self.view())
         }
     }
 
@@ -307,14 +297,7 @@ impl<D: Disk> Quorum<D> {
     }
 
     pub(crate) fn on_fetch_snapshot(&mut self, now: Now, token: u64, fetch: &FetchSnapshot) {
-        let mut response = FetchSnapshotResponse {
-            error: self.check_epoch(fetch.current_epoch),
-            leader: self.view(),
-            snapshot: fetch.snapshot,
-            size: 0,
-            position: fetch.position,
-            bytes: Bytes::new(),
-        };
+        let mut response = fetch.empty_response(self.check_epoch(fetch.current_epoch), self.view());
         if response.error.is_ok() {
             self.note_fetch(now, fetch.replica, None);
             let is_damaged = fetch.position == 0 && self.storage.verify_snapshot();
@@ -395,8 +378,8 @@ impl<D: Disk> Quorum<D> {
     pub fn hand_over(&mut self, now: Now, blocked_ms: u64, is_fit: &dyn Fn(NodeId) -> bool) -> bool {
         let Role::Leader(leading) = &self.role else { return false };
         let (voters, silence_max_ms) = (self.storage.voters(), 2 * self.config.fetch_wait_ms() + blocked_ms);
-        let others = voters.iter().filter(|voter| voter.id != self.config.node);
-        let running: Vec<(ReplicaKey, &Progress)> = others
+        let running: Vec<(ReplicaKey, &Progress)> = self
+            .other_voters()
             .filter_map(|voter| leading.progress_of(voter))
             .filter(|(_, progress)| now.at.ms_since(progress.fetched_at) <= silence_max_ms)
             .collect();
@@ -447,22 +430,19 @@ impl<D: Disk> Quorum<D> {
     }
 
     fn send_end_quorum_epoch(&mut self, now: Now, leading: &LeaderState, is_fit: &dyn Fn(NodeId) -> bool) {
-        let me = self.config.node;
-        let others: Vec<Voter> = self.storage.voters().iter().filter(|voter| voter.id != me).cloned().collect();
+        let others: Vec<Voter> = self.other_voters().cloned().collect();
         let held = |voter: &Voter| leading.progress_of(voter).map_or(Offset::NONE, |(_, progress)| progress.offset);
         let key = |voter: &Voter| leading.progress_of(voter).map_or(voter.key(), |(key, _)| key);
         let mut best: Vec<&Voter> = others.iter().collect();
         best.sort_by_key(|voter| std::cmp::Reverse((is_fit(voter.id), held(voter))));
         let end = EndQuorumEpoch {
-            leader: me,
+            leader: self.config.node,
             epoch: self.epoch,
             preferred: best.into_iter().map(key).collect(),
             endpoint: Some(self.config.endpoint.clone()),
         };
         for voter in others {
-            let to = Peer { node: Some(voter.id), endpoint: voter.endpoint };
-            let timeout_ms = self.config.request_timeout_ms;
-            self.send(now, to, Call::EndQuorumEpoch(end.clone()), Purpose::End, timeout_ms);
+            self.send_to_voter(now, voter, Call::EndQuorumEpoch(end.clone()), Purpose::End);
         }
     }
 
@@ -489,12 +469,10 @@ impl<D: Disk> Quorum<D> {
     /// When the leader resigns unless more voters fetch. The others elect a new leader meanwhile.
     fn quorum_deadline(&self) -> Option<Instant> {
         let Role::Leader(leading) = &self.role else { return None };
-        let (me, voters) = (self.config.node, self.storage.voters());
         let own = usize::from(self.is_voter());
-        let mut fetched: Vec<Instant> =
-            voters.iter().filter(|voter| voter.id != me).map(|voter| leading.fetched_at(voter)).collect();
+        let mut fetched: Vec<Instant> = self.other_voters().map(|voter| leading.fetched_at(voter)).collect();
         fetched.sort_by(|a, b| b.cmp(a));
-        let needed = voters.majority() - own;
+        let needed = self.storage.voters().majority() - own;
         let oldest = fetched.get(needed.checked_sub(1)?)?;
         Some(oldest.plus_ms(self.config.fetch_timeout_ms * 3 / 2))
     }
@@ -503,7 +481,7 @@ impl<D: Disk> Quorum<D> {
     fn begin_epochs(&mut self, now: Now) {
         let interval_ms = self.config.fetch_timeout_ms / 2;
         let (me, epoch, own) = (self.config.node, self.epoch, self.config.endpoint.clone());
-        let voters: Vec<Voter> = self.storage.voters().iter().filter(|voter| voter.id != me).cloned().collect();
+        let voters: Vec<Voter> = self.other_voters().cloned().collect();
         for voter in voters {
             let Some(leading) = self.leading() else { return };
             if leading.begin_at.get(&voter.id).is_some_and(|at| *at > now.at) {
@@ -516,9 +494,7 @@ impl<D: Disk> Quorum<D> {
             }
             leading.begin_at.insert(voter.id, now.at.plus_ms(interval_ms));
             let begin = BeginQuorumEpoch { voter: voter.key(), leader: me, epoch, endpoint: Some(own.clone()) };
-            let to = Peer { node: Some(voter.id), endpoint: voter.endpoint };
-            let timeout_ms = self.config.request_timeout_ms;
-            self.send(now, to, Call::BeginQuorumEpoch(begin), Purpose::Begin, timeout_ms);
+            self.send_to_voter(now, voter, Call::BeginQuorumEpoch(begin), Purpose::Begin);
         }
     }
 
@@ -533,15 +509,14 @@ impl<D: Disk> Quorum<D> {
                 ballot.due.values().copied().chain([ballot.deadline]).min()
             }
             Role::Follower(following) => {
-                let may_fetch = following.fetching.is_none() && self.storage.synced() >= self.storage.end();
-                let fetch_at = (may_fetch && self.view().endpoint.is_some()).then_some(following.fetch_at);
                 let durable = self.storage.synced() >= self.storage.end();
+                let may_fetch = following.fetching.is_none() && durable;
+                let fetch_at = (may_fetch && self.view().endpoint.is_some()).then_some(following.fetch_at);
                 let keepalive_at = following.keepalive.as_ref().map(|(at, _)| *at);
                 fetch_at.into_iter().chain(if durable { Some(following.deadline) } else { keepalive_at }).min()
             }
             Role::Leader(leading) => {
-                let me = self.config.node;
-                let others = self.storage.voters().iter().filter(|voter| voter.id != me);
+                let others = self.other_voters();
                 let begin = others.map(|voter| leading.begin_at.get(&voter.id).copied().unwrap_or(leading.since)).min();
                 let parked = leading.parked.iter().map(|parked| parked.until).min();
                 let change = leading.change.map(|change| change.until);

@@ -51,8 +51,7 @@ impl<D: Disk> Quorum<D> {
         let Some(theirs) = theirs.filter(|theirs| theirs.len() == own.len() && theirs.contains(self.key())) else {
             return Ok(());
         };
-        let mut others = own.iter().filter(|voter| voter.id != self.config.node);
-        let are_replaced = others.all(|old| {
+        let are_replaced = self.other_voters().all(|old| {
             !old.directory.is_zero() && theirs.get(old.id).is_some_and(|new| new.directory != old.directory)
         });
         match are_replaced && own.len() > 2 && self.is_voter() {

@@ -177,6 +177,15 @@ pub struct FetchResponse {
     pub records: Bytes,
 }
 
+impl FetchResponse {
+    /// A response without offsets or records.
+    #[must_use]
+    pub fn empty(error: ErrorCode, leader: LeaderView) -> FetchResponse {
+        let (high_watermark, log_start_offset, records) = (Offset::NONE, Offset::NONE, Bytes::new());
+        FetchResponse { error, leader, high_watermark, log_start_offset, diverging: None, snapshot: None, records }
+    }
+}
+
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FetchSnapshot {
     pub replica: ReplicaKey,
@@ -184,6 +193,13 @@ pub struct FetchSnapshot {
     pub snapshot: SnapshotId,
     pub position: u64,
     pub max_bytes: u32,
+}
+
+impl FetchSnapshot {
+    pub(crate) fn empty_response(&self, error: ErrorCode, leader: LeaderView) -> FetchSnapshotResponse {
+        let FetchSnapshot { snapshot, position, .. } = *self;
+        FetchSnapshotResponse { error, leader, snapshot, size: 0, position, bytes: Bytes::new() }
+    }
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]

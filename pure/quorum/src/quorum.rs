@@ -11,6 +11,7 @@ use crate::relocation::Relocation;
 use crate::role::{FollowerState, Role, Waiting};
 use crate::state_file::{self, ElectionState};
 use crate::storage::{Storage, StorageError};
+use crate::voters::Voter;
 use log::{Disk, JobDone, Trust};
 use std::collections::BTreeMap;
 use types::{ErrorCode, Instant, LeaderEpoch, NodeId, Now, Offset, Rng};
@@ -230,11 +231,7 @@ impl<D: Disk> Quorum<D> {
         }
         match input {
             Input::Request { token, request } => self.on_request(now, token, request),
-            Input::Response { token, response } => {
-                if let Some(sent) = self.sent.remove(&token) {
-                    self.on_response(now, token, sent, response);
-                }
-            }
+            Input::Response { token, response } => self.on_response(now, token, response),
             Input::Failed { token } => {
                 if let Some(sent) = self.sent.remove(&token) {
                     self.on_failed(now, token, sent);
@@ -274,7 +271,8 @@ impl<D: Disk> Quorum<D> {
         }
     }
 
-    fn on_response(&mut self, now: Now, token: u64, sent: Sent, mut response: Response) {
+    fn on_response(&mut self, now: Now, token: u64, mut response: Response) {
+        let Some(sent) = self.sent.remove(&token) else { return };
         if !sent.purpose.matches_response(&response) {
             self.on_failed(now, token, sent);
             return;
@@ -375,8 +373,7 @@ impl<D: Disk> Quorum<D> {
     fn checkpoint(&mut self) {
         self.storage.checkpoint(self.high_watermark);
         self.store_acknowledged();
-        let others = self.storage.voters().iter().filter(|voter| voter.id != self.config.node);
-        let peers: Vec<Endpoint> = others.map(|voter| voter.endpoint.clone()).collect();
+        let peers: Vec<Endpoint> = self.other_voters().map(|voter| voter.endpoint.clone()).collect();
         if self.standing == Standing::Complete && peers != self.peers && peers::store(&self.disk, &peers).is_ok() {
             self.peers = peers;
         }
@@ -414,6 +411,10 @@ impl<D: Disk> Quorum<D> {
         ReplicaKey { id: self.config.node, directory: self.config.directory }
     }
 
+    pub(crate) fn other_voters(&self) -> impl Iterator<Item = &Voter> {
+        self.storage.voters().iter().filter(|voter| voter.id != self.config.node)
+    }
+
     pub(crate) fn push(&mut self, output: Output<D>) {
         // State that could not be persisted must not be revealed.
         if !self.failed {
@@ -430,6 +431,11 @@ impl<D: Disk> Quorum<D> {
         let to = Peer { endpoint: self.relocation.resolve(to.node, to.endpoint), ..to };
         self.push(Output::Send { to, request, token });
         token
+    }
+
+    pub(crate) fn send_to_voter(&mut self, now: Now, voter: Voter, call: Call, purpose: Purpose) {
+        let to = Peer { node: Some(voter.id), endpoint: voter.endpoint };
+        self.send(now, to, call, purpose, self.config.request_timeout_ms);
     }
 
     pub(crate) fn fatal(&mut self, reason: String) {

@@ -100,8 +100,8 @@ impl<D: Disk> Quorum<D> {
     pub fn silent_voters(&self, now: Now) -> Vec<NodeId> {
         let Role::Leader(leading) = &self.role else { return Vec::new() };
         let limit_ms = self.config.fetch_timeout_ms + self.config.fetch_max_wait_ms;
-        let others = self.storage.voters().iter().filter(|voter| voter.id != self.config.node);
-        others.filter(|voter| now.at.ms_since(leading.fetched_at(voter)) > limit_ms).map(|voter| voter.id).collect()
+        let is_silent = |voter: &&Voter| now.at.ms_since(leading.fetched_at(voter)) > limit_ms;
+        self.other_voters().filter(is_silent).map(|voter| voter.id).collect()
     }
 
     /// The last elected leader, if no leader has responded to this node for longer than the fetch timeout.

@@ -4,14 +4,13 @@
 use crate::control::Control;
 use crate::interface::Output;
 use crate::message::{
-    AddVoter, Call, ChangeResponse, Endpoint, EpochResponse, FetchResponse, FetchSnapshotResponse, RemoveVoter,
-    ReplicaKey, Response, UpdateVoter, VoteResponse,
+    AddVoter, Call, ChangeResponse, Endpoint, EpochResponse, FetchResponse, RemoveVoter, ReplicaKey, Response,
+    UpdateVoter, VoteResponse,
 };
 use crate::quorum::Quorum;
 use crate::role::{Change, ChangeKind, Role};
 use crate::storage::StorageError;
 use crate::voters::{Voter, VoterSet};
-use bytes::Bytes;
 use log::Disk;
 use types::{ErrorCode, Now};
 
@@ -251,23 +250,8 @@ impl<D: Disk> Quorum<D> {
             Call::Vote(_) => Response::Vote(VoteResponse { error, leader, granted: false }),
             Call::BeginQuorumEpoch(_) => Response::BeginQuorumEpoch(EpochResponse { error, leader }),
             Call::EndQuorumEpoch(_) => Response::EndQuorumEpoch(EpochResponse { error, leader }),
-            Call::Fetch(_) => Response::Fetch(FetchResponse {
-                error,
-                leader,
-                high_watermark: types::Offset::NONE,
-                log_start_offset: types::Offset::NONE,
-                diverging: None,
-                snapshot: None,
-                records: Bytes::new(),
-            }),
-            Call::FetchSnapshot(fetch) => Response::FetchSnapshot(FetchSnapshotResponse {
-                error,
-                leader,
-                snapshot: fetch.snapshot,
-                size: 0,
-                position: fetch.position,
-                bytes: Bytes::new(),
-            }),
+            Call::Fetch(_) => Response::Fetch(FetchResponse::empty(error, leader)),
+            Call::FetchSnapshot(fetch) => Response::FetchSnapshot(fetch.empty_response(error, leader)),
             Call::AddVoter(_) => Response::AddVoter(ChangeResponse { error, message, leader }),
             Call::RemoveVoter(_) => Response::RemoveVoter(ChangeResponse { error, message, leader }),
             Call::UpdateVoter(_) => Response::UpdateVoter(ChangeResponse { error, message, leader }),

@@ -122,8 +122,7 @@ impl History {
 
     /// The set in effect below `end`.
     pub fn below(&self, end: Offset) -> &VoterSet {
-        let changes = self.changes.iter().rev();
-        changes.clone().find(|(offset, _)| *offset < end).map_or(&self.base, |(_, voters)| voters)
+        self.changes.iter().rfind(|(offset, _)| *offset < end).map_or(&self.base, |(_, voters)| voters)
     }
 
     /// Whether the log has a voter set below `end`.

@@ -108,11 +108,7 @@ impl Batch {
         let mut reader = Reader::new(data);
         expect_format(&mut reader, FORMAT)?;
         let (epoch, parts) = (LeaderEpoch(reader.i32()?), length(&mut reader)?);
-        let mut records = Vec::new();
-        while reader.remaining() > 0 {
-            records.push(read_record(&mut reader)?);
-        }
-        Ok(Batch { epoch, parts, records })
+        Ok(Batch { epoch, parts, records: read_records(&mut reader)? })
     }
 }
 
@@ -185,9 +181,13 @@ fn write_records(writer: &mut Writer, records: &[Bytes]) {
     }
 }
 
-fn read_record(reader: &mut Reader) -> Result<Bytes, DecodeError> {
-    let length = length(reader)?;
-    reader.take(length)
+fn read_records(reader: &mut Reader) -> Result<Vec<Bytes>, DecodeError> {
+    let mut records = Vec::new();
+    while reader.remaining() > 0 {
+        let length = length(reader)?;
+        records.push(reader.take(length)?);
+    }
+    Ok(records)
 }
 
 fn length(reader: &mut Reader) -> Result<usize, DecodeError> {
@@ -208,12 +208,7 @@ pub(crate) fn in_parts(records: &[Bytes], part_bytes: usize) -> Vec<Bytes> {
 }
 
 pub(crate) fn from_parts(parts: &[Bytes]) -> Result<Vec<Bytes>, DecodeError> {
-    let mut reader = Reader::new(Bytes::from(parts.concat()));
-    let mut records = Vec::new();
-    while reader.remaining() > 0 {
-        records.push(read_record(&mut reader)?);
-    }
-    Ok(records)
+    read_records(&mut Reader::new(Bytes::from(parts.concat())))
 }
 
 /// The encoded size of a batch of these records.

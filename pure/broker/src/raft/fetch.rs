@@ -75,15 +75,7 @@ impl Rpc for FetchRequest {
         let endpoint =
             response.node_endpoints.first().and_then(|node| Some((node.host.clone(), u16::try_from(node.port).ok()?)));
         let Some(part) = response.responses.into_iter().flat_map(|topic| topic.partitions).next() else {
-            return Some(Response::Fetch(FetchResponse {
-                error: response.error_code,
-                leader: leader_view(-1, -1, endpoint),
-                high_watermark: Offset::NONE,
-                log_start_offset: Offset::NONE,
-                diverging: None,
-                snapshot: None,
-                records: bytes::Bytes::new(),
-            }));
+            return Some(Response::Fetch(FetchResponse::empty(response.error_code, leader_view(-1, -1, endpoint))));
         };
         let (diverging, snapshot) = (&part.diverging_epoch, &part.snapshot_id);
         Some(Response::Fetch(FetchResponse {
