@@ -176,14 +176,8 @@ impl Transactions {
         let (Command::AddPartitions(add) | Command::Verify(add)) = &pending.command else {
             return Ready(Outcome::refused(ErrorCode::NOT_COORDINATOR, ""));
         };
-        let request = request(add, matches!(pending.command, Command::Verify(_)));
-        let rpc = Rpc {
-            to: &to,
-            channel: RpcChannel::Transactions,
-            version: VERSION,
-            request: &request,
-            timeout_ms: TIMEOUT_MS,
-        };
+        let request = &request(add, matches!(pending.command, Command::Verify(_)));
+        let rpc = Rpc { to: &to, channel: RpcChannel::Transactions, version: VERSION, request, timeout_ms: TIMEOUT_MS };
         let encoded = rpc.encode(&context.node.peer_name);
         let then = Box::new(move |transactions: &mut Transactions, context: &mut Context, _: &mut Replicas, result| {
             transactions.on_response(context, pending, decode_result::<AddPartitionsToTxnRequest>(result));

@@ -192,7 +192,11 @@ pub(crate) struct EncodedRpc {
     transcode: fn(Bytes, i16) -> BytesMut,
 }
 
-impl<C: Call> Rpc<'_, C> {
+impl<'a, C: Call> Rpc<'a, C> {
+    pub fn to_controller(to: &'a Address, version: i16, request: &'a C, timeout_ms: u64) -> Self {
+        Rpc { to, channel: RpcChannel::Controller, version, request, timeout_ms }
+    }
+
     /// `sender` is the client id that the other node sees.
     pub fn encode(&self, sender: &Text) -> EncodedRpc {
         let frame = wire::encode_request_around(0, Some(sender), self.version, self.request).buffer;

@@ -11,7 +11,7 @@
 use crate::context::{Context, Deadline};
 use crate::interface::Level;
 use crate::interface::metrics::HealthIssue;
-use crate::interface::rpc::{Address, Rpc, RpcChannel};
+use crate::interface::rpc::{Address, Rpc};
 use crate::log_dir::Joining;
 use crate::membership::{Event, Membership};
 use crate::raft::describe_request;
@@ -109,10 +109,8 @@ impl Membership {
         }
         let is_replaced = quorum.voters().get(context.node.id).is_some() && may_join(context);
         let Some(to) = self.controller_address().filter(|_| is_pending || is_replaced) else { return };
-        let request = describe_request();
-        let at = to.clone();
-        let rpc =
-            Rpc { to: &at, channel: RpcChannel::Controller, version: 2, request: &request, timeout_ms: TIMEOUT_MS };
+        let (at, request) = (to.clone(), describe_request());
+        let rpc = Rpc::to_controller(&at, 2, &request, TIMEOUT_MS);
         self.send_rpc(context, &rpc, move |membership, context, response| {
             let quorum =
                 response.ok().and_then(|response| response.topics.into_iter().next()?.partitions.into_iter().next());
@@ -160,8 +158,7 @@ impl Membership {
             ..Default::default()
         };
         let at = to.clone();
-        let rpc =
-            Rpc { to: &at, channel: RpcChannel::Controller, version: 0, request: &request, timeout_ms: 2 * TIMEOUT_MS };
+        let rpc = Rpc::to_controller(&at, 0, &request, 2 * TIMEOUT_MS);
         self.send_rpc(context, &rpc, move |membership, context, response| {
             if response.is_ok_and(|response| response.error_code.is_ok()) {
                 context
@@ -184,8 +181,7 @@ impl Membership {
             ack_when_committed: true,
             ..Default::default()
         };
-        let rpc =
-            Rpc { to, channel: RpcChannel::Controller, version: 1, request: &request, timeout_ms: 2 * TIMEOUT_MS };
+        let rpc = Rpc::to_controller(to, 1, &request, 2 * TIMEOUT_MS);
         self.send_rpc(context, &rpc, |membership, context, response| {
             if response.is_ok_and(|response| response.error_code.is_ok()) {
                 context.log(Level::Info, "this node votes in the metadata quorum now".to_owned());

@@ -76,10 +76,13 @@ impl Membership {
             ControllerOp::Register { broker, last_stop } => self.send_registration(context, &broker, last_stop, to),
             ControllerOp::Decide(Command::Heartbeat(heartbeat)) => self.send_heartbeat(context, heartbeat, to),
             ControllerOp::Decide(Command::AllocateProducerIds { broker, epoch }) => {
-                self.send_allocate_producer_ids(context, broker, epoch, to);
+                let request =
+                    AllocateProducerIdsRequest { broker_id: broker.0, broker_epoch: epoch, ..Default::default() };
+                self.call_controller(context, RpcChannel::Controller, 0, &request, to, allocated);
             }
             ControllerOp::Decide(Command::AssignReplicasToDirs { broker, epoch, assignments }) => {
-                self.send_assign_replicas_to_dirs(context, broker, epoch, &assignments, to);
+                let request = assignment_request(broker, epoch, &assignments);
+                self.call_controller(context, RpcChannel::Controller, 0, &request, to, assigned);
             }
             // Kafka would close the connection, which other requests share.
             ControllerOp::Decide(Command::ReportLogs { .. })
@@ -133,7 +136,8 @@ impl Membership {
             ControllerOp::AlterPartition(proposals) => {
                 if let Command::AlterPartition { broker, epoch, partitions } = Self::alter_partition(context, proposals)
                 {
-                    self.send_alter_partition(context, broker, epoch, &partitions, to);
+                    let request = isr_request(broker, epoch, &partitions);
+                    self.call_controller(context, RpcChannel::Controller, 3, &request, to, altered);
                 }
             }
             ControllerOp::AutoCreate(names) => {
@@ -184,8 +188,8 @@ impl Membership {
         let Some(address) = &self.controller_address() else {
             return context.done.push((to, refusal(ErrorCode::NOT_CONTROLLER)));
         };
-        let (version, request) = (probe::FEATURES_VERSION, &software_request(Default::default()));
-        let rpc = Rpc { to: address, channel: RpcChannel::Controller, version, request, timeout_ms: TIMEOUT_MS };
+        let request = software_request(Default::default());
+        let rpc = Rpc::to_controller(address, probe::FEATURES_VERSION, &request, TIMEOUT_MS);
         self.send_rpc(context, &rpc, move |membership, context, response| {
             let response = match response {
                 Ok(response) => response,
@@ -265,63 +269,6 @@ impl Membership {
         });
     }
 
-    fn send_allocate_producer_ids(&mut self, context: &mut Context, broker: NodeId, epoch: i64, to: ReplyTo) {
-        let request = AllocateProducerIdsRequest { broker_id: broker.0, broker_epoch: epoch, ..Default::default() };
-        self.call_controller(context, RpcChannel::Controller, 0, &request, to, |response| match response.error_code {
-            ErrorCode::NONE => {
-                let (first, count) = (ProducerId(response.producer_id_start), response.producer_id_len);
-                Outcome::Controller(Reply::AllocateProducerIds(Ok(ProducerIds { first, count })))
-            }
-            code => refusal(code),
-        });
-    }
-
-    fn send_alter_partition(
-        &mut self,
-        context: &mut Context,
-        broker: NodeId,
-        epoch: i64,
-        changes: &[IsrChange],
-        to: ReplyTo,
-    ) {
-        let topic = |changes: &[IsrChange]| TopicData {
-            topic_id: changes[0].partition.topic,
-            partitions: changes.iter().map(isr_data).collect(),
-            ..Default::default()
-        };
-        let topics = changes.chunk_by(|a, b| a.partition.topic == b.partition.topic).map(topic).collect();
-        let request = AlterPartitionRequest { broker_id: broker.0, broker_epoch: epoch, topics, ..Default::default() };
-        self.call_controller(context, RpcChannel::Controller, 3, &request, to, altered);
-    }
-
-    fn send_assign_replicas_to_dirs(
-        &mut self,
-        context: &mut Context,
-        broker: NodeId,
-        epoch: i64,
-        assignments: &[(TopicPartition, Uuid)],
-        to: ReplyTo,
-    ) {
-        let mut directories: BTreeMap<Uuid, BTreeMap<TopicId, Vec<PlacedPartition>>> = BTreeMap::new();
-        for (partition, directory) in assignments {
-            let placed = PlacedPartition { partition_index: partition.partition.0, ..Default::default() };
-            directories.entry(*directory).or_default().entry(partition.topic).or_default().push(placed);
-        }
-        let topic = |(topic_id, partitions)| PlacedTopic { topic_id, partitions, ..Default::default() };
-        let directory = |(id, topics): (Uuid, BTreeMap<_, _>)| DirectoryData {
-            id,
-            topics: topics.into_iter().map(topic).collect(),
-            ..Default::default()
-        };
-        let request = AssignReplicasToDirsRequest {
-            broker_id: broker.0,
-            broker_epoch: epoch,
-            directories: directories.into_iter().map(directory).collect(),
-            ..Default::default()
-        };
-        self.call_controller(context, RpcChannel::Controller, 0, &request, to, assigned);
-    }
-
     fn create_topics(&mut self, context: &mut Context, wanted: Vec<NewTopic>, to: ReplyTo) {
         let (mut topics, mut results) = (Vec::new(), Vec::new());
         for topic in wanted {
@@ -380,6 +327,40 @@ impl Membership {
             };
             context.done.push((to, outcome));
         });
+    }
+}
+
+fn isr_request(broker: NodeId, epoch: i64, changes: &[IsrChange]) -> AlterPartitionRequest {
+    let topic = |changes: &[IsrChange]| TopicData {
+        topic_id: changes[0].partition.topic,
+        partitions: changes.iter().map(isr_data).collect(),
+        ..Default::default()
+    };
+    let topics = changes.chunk_by(|a, b| a.partition.topic == b.partition.topic).map(topic).collect();
+    AlterPartitionRequest { broker_id: broker.0, broker_epoch: epoch, topics, ..Default::default() }
+}
+
+fn assignment_request(
+    broker: NodeId,
+    epoch: i64,
+    assignments: &[(TopicPartition, Uuid)],
+) -> AssignReplicasToDirsRequest {
+    let mut directories: BTreeMap<Uuid, BTreeMap<TopicId, Vec<PlacedPartition>>> = BTreeMap::new();
+    for (partition, directory) in assignments {
+        let placed = PlacedPartition { partition_index: partition.partition.0, ..Default::default() };
+        directories.entry(*directory).or_default().entry(partition.topic).or_default().push(placed);
+    }
+    let topic = |(topic_id, partitions)| PlacedTopic { topic_id, partitions, ..Default::default() };
+    let directory = |(id, topics): (Uuid, BTreeMap<_, _>)| DirectoryData {
+        id,
+        topics: topics.into_iter().map(topic).collect(),
+        ..Default::default()
+    };
+    AssignReplicasToDirsRequest {
+        broker_id: broker.0,
+        broker_epoch: epoch,
+        directories: directories.into_iter().map(directory).collect(),
+        ..Default::default()
     }
 }
 
@@ -500,6 +481,14 @@ fn logs_reported(response: ReportLogsResponse) -> Outcome {
         )
     });
     Outcome::Controller(Reply::ReportLogs(Ok(waiting.collect())))
+}
+
+fn allocated(response: wire::AllocateProducerIdsResponse) -> Outcome {
+    if !response.error_code.is_ok() {
+        return refusal(response.error_code);
+    }
+    let (first, count) = (ProducerId(response.producer_id_start), response.producer_id_len);
+    Outcome::Controller(Reply::AllocateProducerIds(Ok(ProducerIds { first, count })))
 }
 
 fn assigned(response: AssignReplicasToDirsResponse) -> Outcome {

@@ -173,6 +173,11 @@ impl Membership {
         self.controller_host.as_ref()?.active.as_deref()
     }
 
+    /// The controller host, if this node is the active controller.
+    fn active_host(&mut self) -> Option<&mut ControllerHost> {
+        self.controller_host.as_deref_mut().filter(|host| host.active.is_some())
+    }
+
     /// Sends a request to another node. `then` is called once, with the response or the error.
     fn send_rpc<C: wire::Call>(
         &mut self,

@@ -413,8 +413,7 @@ impl Connections {
         session.meter.counts[Counter::Errors] += u64::from(marks.has_error);
         session.meter.counts[Counter::EmptyRequests] += u64::from(!marks.has_records && entry.key != ApiKey::Produce);
         let mut log_lines = Vec::new();
-        while session.slots.front().is_some_and(|first| first.done.is_some()) {
-            let first = session.slots.pop_front().expect("it was just checked");
+        while let Some(first) = session.slots.pop_front_if(|first| first.done.is_some()) {
             let (done, frame) = first.done.expect("it was just checked");
             let bytes = frame.as_ref().map_or(0, Frame::length);
             let times = [first.received, first.started, done, context.now.at];

@@ -13,7 +13,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use types::Text;
 
 /// The result of inspecting a stopped node.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub struct Found {
     pub cluster_id: String,
     pub node_id: String,
@@ -127,29 +127,20 @@ fn inspect_image(disks: &[DynDisk], properties: &MetaProperties, image: &Image) 
         cluster_id: properties.cluster_id().unwrap_or_default().to_owned(),
         node_id: properties.node_id().map(|id| id.to_string()).unwrap_or_default(),
         last_user: last_user(disks)?,
-        is_kept: false,
-        behind: 0,
-        begun_here: Vec::new(),
         topics: image.topic_count(),
         brokers: image.brokers().count(),
         metadata_version: image.feature("metadata.version").unwrap_or(0),
         oldest_kafka: oldest_kafka(image),
-        replicas: 0,
-        bytes: 0,
         rules: image.rules().len(),
         passwords: image.users().credentials().count(),
         tokens: image.users().tokens().count(),
-        newer_groups: BTreeMap::new(),
         dead_letter_groups: if loses_dead_letters { dead_letters::groups(image) } else { BTreeSet::new() },
-        archiving: BTreeMap::new(),
         own_configs: own_configs(image),
         differences: differences(image),
-        old_formats: BTreeSet::new(),
         tiered: tiered::topics(image),
         remote: tiered::remote_topics(image),
-        future_replicas: Vec::new(),
         encrypted_passwords: passwords(image, true),
-        unmirrored: Vec::new(),
+        ..Found::default()
     };
     for disk in disks {
         let names = disk.list("").map_err(|error| error.to_string())?;

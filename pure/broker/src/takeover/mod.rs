@@ -26,11 +26,12 @@ use log::{Disk, DynDisk};
 use metadata::{Image, Record};
 
 /// Which broker last shut down cleanly.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum LastUser {
     Kafka,
     Vltava,
     /// The last shutdown was unclean.
+    #[default]
     Crashed,
 }
 

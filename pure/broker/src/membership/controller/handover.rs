@@ -24,7 +24,7 @@ impl Membership {
     pub(crate) fn hand_over_controller(&mut self, context: &mut Context, reason: &str) -> bool {
         let (now, me) = (context.now, context.node.id);
         let blocked_ms = self.shard_watchdog.blocked_ms_max(context);
-        let Some(host) = self.controller_host.as_mut().filter(|host| host.active.is_some()) else { return false };
+        let Some(host) = self.active_host() else { return false };
         if host.handed_over_at.is_some_and(|at| now.at.ms_since(at) < INTERVAL_MS) {
             return false;
         }

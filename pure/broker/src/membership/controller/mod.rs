@@ -203,8 +203,7 @@ impl ControllerHost {
             return Vec::new();
         };
         let mut replies = Vec::new();
-        while active.waiting.front().is_some_and(|first| first.end_offset <= self.applied) {
-            let decided = active.waiting.pop_front().expect("it was just checked");
+        while let Some(decided) = active.waiting.pop_front_if(|first| first.end_offset <= self.applied) {
             replies.extend(decided.to.map(|to| (to, decided.reply)));
         }
         replies

@@ -57,7 +57,7 @@ impl Membership {
     }
 
     pub(crate) fn claim_backups(&mut self, context: &mut Context, writer: i64, newest: Option<BackupId>) {
-        if let Some(host) = self.controller_host.as_ref().filter(|host| host.active.is_some()) {
+        if let Some(host) = self.active_host() {
             let offset = host.applied_offset().0;
             self.decide(context, &Command::ClaimBackups(Claim { writer, newest, offset }));
         }
@@ -109,9 +109,7 @@ impl Membership {
     /// Removes expired delegation tokens.
     pub(crate) fn end_tokens(&mut self, context: &mut Context) {
         let now = context.now.wall.0.saturating_sub_unsigned(context.time.uncertainty_ms());
-        if let Some(controller_host) =
-            self.controller_host.as_ref().filter(|controller_host| controller_host.active.is_some())
-        {
+        if let Some(controller_host) = self.active_host() {
             let tokens = controller_host.image().users().tokens().filter(|token| token.has_expired(now));
             let ids: Vec<Text> = tokens.map(|token| token.token_id.clone()).collect();
             if !ids.is_empty() {

@@ -5,7 +5,7 @@
 
 use crate::context::Context;
 use crate::interface::operation::{Outcome, ReplyTo};
-use crate::interface::rpc::{Address, Rpc, RpcChannel, software_request};
+use crate::interface::rpc::{Address, Rpc, software_request};
 use crate::membership::Membership;
 use crate::membership::controller::ControllerHost;
 use crate::probe;
@@ -29,9 +29,7 @@ pub(super) struct PendingUpdate {
 impl Membership {
     /// Checks the next voter, or decides once none is left. The voter set is read each time, since it may change meanwhile.
     pub(super) fn update_features(&mut self, context: &mut Context, mut pending: PendingUpdate) -> Poll<Outcome> {
-        let Some(controller_host) =
-            self.controller_host.as_mut().filter(|controller_host| controller_host.active.is_some())
-        else {
+        let Some(controller_host) = self.active_host() else {
             return Ready(Outcome::refused(ErrorCode::NOT_CONTROLLER, ""));
         };
         if let Err(reason) = controller_host.check_kraft_version(&pending.updates) {
@@ -56,13 +54,7 @@ impl Membership {
         };
         let request = software_request(Default::default());
         let address = Address { host: endpoint.host, port: endpoint.port, side: context.node.security.voters };
-        let rpc = Rpc {
-            to: &address,
-            channel: RpcChannel::Controller,
-            version: probe::FEATURES_VERSION,
-            request: &request,
-            timeout_ms: TIMEOUT_MS,
-        };
+        let rpc = Rpc::to_controller(&address, probe::FEATURES_VERSION, &request, TIMEOUT_MS);
         pending.checked.insert(voter);
         self.send_rpc(context, &rpc, move |membership, context, response| {
             let (to, response) = (pending.to, response.map_err(|error| format!("is not reachable ({error})")));

@@ -332,10 +332,7 @@ impl MetadataStore {
 
     /// Whether all of this controller's changes are written to ZooKeeper and mirrored there.
     pub fn is_settled(&self) -> bool {
-        match &self.backend {
-            Backend::Quorum(_) => true,
-            Backend::ZooKeeper(zookeeper_log) => zookeeper_log.is_settled(),
-        }
+        self.zookeeper().is_none_or(ZooKeeperLog::is_settled)
     }
 
     pub fn stop(&mut self, now: Now) {
