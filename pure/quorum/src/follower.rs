@@ -84,8 +84,7 @@ impl<D: Disk> Quorum<D> {
         *at = next;
         let (call, node) = (Call::Fetch(fetch.clone()), Some(following.leader));
         if let Some(endpoint) = endpoint {
-            let timeout_ms = self.config.request_timeout_ms;
-            self.send(now, Peer { node, endpoint }, call, Purpose::Probe, timeout_ms);
+            self.send(now, Peer { node, endpoint }, call, Purpose::Probe, self.config.request_timeout_ms);
         }
     }
 
@@ -133,8 +132,7 @@ impl<D: Disk> Quorum<D> {
             voter: key,
             endpoint: self.config.endpoint.clone(),
         });
-        let timeout_ms = self.config.request_timeout_ms;
-        self.send(now, leader, call, Purpose::Update, timeout_ms);
+        self.send(now, leader, call, Purpose::Update, self.config.request_timeout_ms);
     }
 
     pub(crate) fn on_fetched(&mut self, now: Now, token: u64, sent: Sent, fetched: &FetchResponse) {

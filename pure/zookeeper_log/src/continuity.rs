@@ -7,7 +7,7 @@
 use crate::operation::Node;
 use crate::position::{Position, parse_report};
 use crate::purpose::Purpose;
-use crate::state::{PartialRead, ZooKeeperLog};
+use crate::state::ZooKeeperLog;
 use crate::znodes::{Pointer, is_batch, offset_of};
 
 /// A session can survive a restore, so verifying at its start is not enough.
@@ -56,10 +56,7 @@ impl ZooKeeperLog {
     /// Stops using the log until the position is verified again.
     pub(crate) fn suspend(&mut self) {
         self.continuity.is_verified = false;
-        self.cancel(Purpose::needs_admission);
-        self.partial = PartialRead::default();
-        self.drop_candidacy();
-        self.resign(None);
+        self.withdraw(Purpose::needs_admission);
     }
 
     fn verified(&mut self) {

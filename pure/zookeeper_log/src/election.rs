@@ -18,7 +18,7 @@
 
 use crate::interface::Output;
 use crate::purpose::Purpose;
-use crate::state::ZooKeeperLog;
+use crate::state::{PartialRead, ZooKeeperLog};
 use crate::write_queue::WriteQueue;
 use crate::znodes::{Controller, EPOCH};
 use quorum::LeaderView;
@@ -152,9 +152,14 @@ impl ZooKeeperLog {
         true
     }
 
-    /// Drops the candidacy of an ended session. Its `/controller` may exist for a while, but has no owner.
-    pub(crate) fn drop_candidacy(&mut self) {
+    /// Cancels the selected requests, and gives up the current read, the candidacy and the controller role.
+    pub(crate) fn withdraw(&mut self, is_cancelled: impl Fn(&Purpose) -> bool) {
+        self.cancel(is_cancelled);
+        // A partially read batch is read again.
+        self.partial = PartialRead::default();
+        // The `/controller` of an ended session may exist for a while, but has no owner.
         self.election.candidacy = None;
+        self.resign(None);
     }
 
     /// Removes a failed controller without waiting for its session to expire. If it is still running, the next election

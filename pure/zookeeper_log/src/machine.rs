@@ -3,7 +3,7 @@
 use crate::interface::{Input, Output};
 use crate::operation::{Failure, Node, Response};
 use crate::purpose::Purpose;
-use crate::state::{PartialRead, ZooKeeperLog};
+use crate::state::ZooKeeperLog;
 use crate::znodes::{Controller, Pointer};
 use types::{LeaderEpoch, Now};
 
@@ -25,13 +25,7 @@ impl ZooKeeperLog {
             }
             Input::Expired => {
                 self.has_session = false;
-                self.in_flight.clear();
-                self.watched.clear();
-                self.delayed.clear();
-                // A partially read batch is read again.
-                self.partial = PartialRead::default();
-                self.drop_candidacy();
-                self.resign(None);
+                self.withdraw(|_| true);
             }
             Input::Done { token, result } => {
                 // Ignore responses from an ended session, and to cancelled requests.

@@ -1,7 +1,6 @@
 //! This broker's registration, heartbeats and controlled shutdown, on shard 0.
 
-use crate::context::Context;
-use crate::context::Deadline;
+use crate::context::{Context, Deadline};
 use crate::interface::Level;
 use crate::interface::clock::ClusterTime;
 use crate::interface::operation::{ControllerOp, Outcome};

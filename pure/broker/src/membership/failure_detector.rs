@@ -127,8 +127,7 @@ impl Membership {
     }
 
     fn zookeeper_log(&mut self) -> Option<&mut zookeeper_log::ZooKeeperLog> {
-        let store = self.controller_host.as_mut().map(|controller_host| &mut controller_host.store);
-        store.filter(|store| store.is_zookeeper()).and_then(|store| store.zookeeper_log())
+        self.controller_host.as_mut().filter(|host| host.store.is_zookeeper())?.store.zookeeper_log()
     }
 
     /// Probes all unfenced brokers: a new controller has received no heartbeats yet.

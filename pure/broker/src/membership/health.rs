@@ -31,11 +31,7 @@ impl Membership {
             broker_state: self.broker_state(context),
             quorum: self.quorum().map(|quorum| quorum.metrics()),
             raft_channel: context.metrics.raft_channel,
-            metadata_log: self
-                .controller_host
-                .as_ref()
-                .map(|controller_host| controller_host.metrics)
-                .unwrap_or_default(),
+            metadata_log: self.controller_host.as_ref().map(|host| host.metrics).unwrap_or_default(),
         }
     }
 

@@ -1,13 +1,10 @@
 //! Drives the metadata store on shard 0: passes it inputs and executes its outputs.
 
-use crate::context::Context;
-use crate::context::Deadline;
-use crate::interface::ActiveController;
+use crate::context::{Context, Deadline};
 use crate::interface::job::{Job, JobFor};
-use crate::interface::operation::Outcome;
-use crate::interface::operation::ReplyTo;
+use crate::interface::operation::{Outcome, ReplyTo};
 use crate::interface::rpc::{Address, Rpc, RpcChannel, RpcError, decode_result};
-use crate::interface::{Level, Message, Output};
+use crate::interface::{ActiveController, Level, Message, Output};
 use crate::membership::controller::ControllerHost;
 use crate::membership::metadata_store::{MetadataStore, StoreOutput};
 use crate::membership::{Event, Membership, RpcCallback};

@@ -3,8 +3,7 @@
 
 use super::{has_metadata_log, image_of};
 use bytes::Bytes;
-use log::Disk;
-use log::DynDisk;
+use log::{Disk, DynDisk};
 use metadata::Image;
 use metadata::config::Settings;
 use metadata::remote_storage::{self, ENABLE, URL};
