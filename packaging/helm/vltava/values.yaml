@@ -4,8 +4,8 @@
 # registry, and 19092 for probes and metrics, over plain HTTP.
 #
 # Helm refuses to change `controllers` or the objects' name, and asks for a confirmation before it adds or removes `tls`
-# or `auth`. Argo CD refuses only a change of `controllers`, and of a name that was the release's. `kubectl apply` and
-# `kubectl scale` check nothing without scaleDown.admissionPolicy.
+# or `auth`, except when it adds `tls` to a single node. Argo CD refuses only a change of `controllers`, and of a name
+# that was the release's. `kubectl apply` and `kubectl scale` check nothing without scaleDown.admissionPolicy.
 
 # Objects are named RELEASE. nameOverride makes that RELEASE-NAME, and fullnameOverride replaces it. Neither can change
 # after the installation.
@@ -21,8 +21,10 @@ image:
   pullPolicy: IfNotPresent
   pullSecrets: []
   # Whether the image has a shell, which tls.reload and scaleDown.decommission need. Those up to 0.4 have none; auto
-  # recognizes them by their tag, or because chart 0.1.0 installed them. Set it to true if you pushed a newer image under
-  # the installed tag, and to false for an old image with another tag.
+  # recognizes them by their tag, or because chart 0.1.0 installed them. Set it to true if you pushed a newer image
+  # under the installed tag, and to false for an old image with another tag, or if the certificate sidecar or the
+  # decommission Job does not find sh. Without a shell, the chart omits both: restart the pods after each renewal, and
+  # decommission brokers yourself.
   shell: auto
 
 # With `kubectl apply`, which ignores hooks, run the decommission Job before you apply a lower number.
@@ -140,6 +142,7 @@ resources:
 # Admits only the cluster's own pods to the controller and inter-broker ports.
 networkPolicy: true
 # NetworkPolicy peers that may reach the client and registry ports, and the HTTP port. An empty list admits all.
+# The external port always admits all.
 networkPolicyFrom:
   clients: []
   metrics: []

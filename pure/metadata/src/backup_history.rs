@@ -3,6 +3,9 @@
 //! A cluster id and an offset do not show that: a copy of the cluster, or one whose disks were rolled back, has the same id and uses
 //! the same offsets for other records. So each active controller records a writer id before its first backup, and names its backups
 //! by it.
+//!
+//! A controller's first record ends the range of offsets that its predecessor may have backed up. If the newest backup
+//! is outside those ranges, the cluster only reads the bucket.
 
 use crate::config::Settings;
 use crate::{Image, Record, cluster_state, remote_storage};

@@ -40,7 +40,8 @@ impl GroupProtocol {
         GroupProtocol::ALL.into_iter().find(|protocol| protocol.feature() == name)
     }
 
-    /// The `metadata.version` from which Kafka enables it in a new cluster.
+    /// The `metadata.version` from which Kafka enables it in a new cluster. An operator can enable it at any
+    /// `metadata.version`.
     pub(crate) fn default_since(self) -> i16 {
         match self {
             GroupProtocol::Consumer => 22,

@@ -2,8 +2,9 @@
 //!
 //! A leader rack is a rule of elections. It does not depend on the order of the replicas, so no reassignment can undo it.
 //!
-//! Healing and balancing move a replica into a leader rack that has none, and keep one there if a broker can take it.
-//! Such a topic's leaders do not count when leaders are evened out.
+//! Healing and balancing move a replica into a leader rack that has none, and keep one there if a broker can take it. A
+//! drain and a change of the replication factor also keep it. Such a topic's leaders do not count when leaders are
+//! evened out.
 //!
 //! Follower fetching is the default in a cluster whose first broker registered with a rack. Kafka does not know that
 //! default, so after a rollback it needs `replica.selector.class`.
@@ -27,7 +28,8 @@ const NETWORKS_MAX: usize = 256;
 const FOLLOWER_FETCHING: &str = "vltava.follower.fetching";
 
 impl Image {
-    /// Whether leaders send consumers to a replica in their rack (KIP-392).
+    /// Whether leaders send consumers to a replica in their rack (KIP-392). That adds one network hop of latency,
+    /// because a follower learns the high watermark after the leader.
     #[must_use]
     pub fn fetches_from_followers(&self, settings: &Settings) -> bool {
         match settings.get(setting!("replica.selector.class")) {

@@ -39,7 +39,8 @@ const GENERATION_MODULUS: u64 = 1 << 31;
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Term {
     pub leader_epoch: LeaderEpoch,
-    /// Rises with each claim within a leader epoch.
+    /// Rises with each claim within a leader epoch. A leader's generation is at least `metadata_offset` modulo 2^31, so
+    /// it also rises in an emptied bucket.
     pub generation: u32,
     /// An offset of the metadata log at which the topic existed.
     pub metadata_offset: u64,

@@ -79,8 +79,10 @@ impl Listing {
         Error { kind: ErrorKind::Conflict, message }
     }
 
-    /// Fails if `current` outranks a manifest of another history that has later uploads. A rollback of the disks lowers the leader
-    /// epochs, so a copy that was given up and then put back can have the higher ids.
+    /// Fails if `current` outranks a manifest of another history that has later uploads. A rollback of the disks lowers
+    /// the leader epochs, so a copy that was given up and then put back can have the higher ids.
+    ///
+    /// A manifest is of another history if it has another `origin`. One that `manifest` lists as kept does not count.
     pub fn check_history(
         &self,
         (bucket, keys): (&dyn Bucket, &PartitionKeys),

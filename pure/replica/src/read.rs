@@ -81,7 +81,8 @@ pub struct Slice<F = log::DynFile> {
     pub log_start_offset: Offset,
     pub log_end_offset: Offset,
     pub leader_epoch: LeaderEpoch,
-    /// The aborted transactions among the records, with `Isolation::Committed`.
+    /// The aborted transactions among the records, with `Isolation::Committed`. The list and the records come from the
+    /// same state of the log.
     pub aborted: Vec<(ProducerId, Offset)>,
     /// The epoch and offset at which the reader's log diverges. If set, there are no pieces.
     pub diverging: Option<(LeaderEpoch, Offset)>,

@@ -23,7 +23,7 @@ const VERSION: &str = concat!(env!("CARGO_PKG_VERSION"), " (build ", env!("CLI_B
 /// an error. The default is 127.0.0.1:9092.
 ///
 /// Kafka's spellings work too: --bootstrap-server, `serve FILE --override KEY=VALUE`, and --topic or --group for a
-/// command's only argument.
+/// command's only argument. `vltava version` is the same as --version.
 #[derive(Debug, Parser)]
 #[command(version = VERSION, propagate_version = true, after_help = after_help())]
 // A fixed width: in a narrower terminal, clap would insert line breaks into the examples.

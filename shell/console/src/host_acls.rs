@@ -1,9 +1,10 @@
 //! Refuses remote users whom a host-specific ACL restricts at their address.
 //!
 //! The brokers match an ACL's host against the console's address, not the browser's. A remote user would gain what is
-//! allowed only from the console's machine, and escape what is denied to their own. The console's address can differ for
-//! each broker, so a user is served only if no address has more rights than theirs. A local user gains nothing: any Kafka
-//! client on this machine connects from the same addresses as the console.
+//! allowed only from the console's machine, and escape what is denied to their own. The console's address can differ
+//! for each broker, so a user is served only if no address has more rights than theirs. A local user gains nothing: any
+//! Kafka client on this machine connects from the same addresses as the console, which may be the host's own rather
+//! than `127.0.0.1`.
 //!
 //! The browser's address is compared with the ACLs of the user, or `User:ANONYMOUS` without sign-in, and of `User:*`.
 //! All requests are refused if a DENY covers that address, or if an ALLOW exists only for other addresses. If the

@@ -1,5 +1,5 @@
-//! The active controller's part in healing, balancing and decommissioning: it times absences, has `metadata::balancer` plan in a
-//! job, and starts the moves a few at a time.
+//! The active controller's part in healing, balancing and decommissioning: it times absences, has `metadata::balancer`
+//! plan in a job, and starts and logs the moves a few at a time.
 //!
 //! Nothing here outlives a controller epoch. A new controller times every absence from its own start, and plans again.
 //!

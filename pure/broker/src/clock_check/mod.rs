@@ -6,6 +6,9 @@
 //! The readings travel in a tagged field of ApiVersions, which every listener serves without a controller. If no
 //! majority agrees, logs and coordinators get a `clock_uncertainty_ms`, and let their contents expire that much later.
 //! A starting broker asks to stay fenced until its first comparison has ended, for at most two seconds.
+//!
+//! The decided time governs retention, compaction, the bucket's grace period, group offsets, transactions, producer
+//! state, delegation tokens, and the timestamps that the node writes and validates.
 
 mod vote;
 

@@ -1,9 +1,10 @@
 //! Finds out whether other brokers can be reached at their advertised listeners.
 //!
-//! Nobody waits for a demoted broker, because it leads nothing, and its own requests say nothing about those to it. So every
-//! broker probes the demoted ones each second, and reports those that respond: only that lets them return. It also probes the
-//! two brokers that follow it by id, less often, and warns if one does not respond. A failing probe of the inter-broker listener
-//! also counts as a wait, which gets that broker demoted before it leads anything.
+//! Nobody waits for a demoted broker, because it leads nothing, and its own requests say nothing about those to it. So
+//! every broker probes the demoted ones each second, and reports those that respond: only that lets them return. It
+//! also probes the two brokers that follow it by id, every five seconds, and warns after three failures in a row. A
+//! failing probe of the inter-broker listener also counts as a wait, which gets that broker demoted before it leads
+//! anything, and again within seconds if it restarts.
 //!
 //! The inter-broker listener must return a request of several packets. Any other must accept a connection, because a broker has
 //! no credentials for it. Brokers often have no route to those by design, so one counts only after it has been reached, or

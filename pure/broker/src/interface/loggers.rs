@@ -44,7 +44,8 @@ impl LogLevel {
 
 /// The root logger.
 pub(crate) const ROOT: &str = "root";
-/// Logs each request, at DEBUG and TRACE.
+/// Logs each request, at DEBUG and TRACE. The logged duration measures waiting, such as for replication, fsync or
+/// another shard, so a request that is handled in one step shows 0 ms.
 pub(crate) const REQUESTS: &str = "kafka.request.logger";
 /// The code of a logger whose level was not changed.
 const UNCHANGED: u8 = u8::MAX;

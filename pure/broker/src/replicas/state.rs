@@ -8,6 +8,8 @@
 //! ```
 //!
 //! A replica without a directory skips `Loading`, and only a name that is still in use makes one wait.
+//!
+//! Operations run while a replica is `Online` or `Moving`, wait while it is `Loading`, and otherwise fail.
 
 use crate::interface::operation::{PartitionOp, ReplyTo};
 use crate::log_dir::{CheckpointRow, Freshness};

@@ -1,4 +1,4 @@
-//! Sends RPCs to other nodes, and passes each response or error to a callback.
+//! Sends RPCs to other nodes, and passes each response or error to a callback. Each request has one deadline.
 //!
 //! A link is one connection, on which responses arrive in order. Requests that may be delayed, such as long-polling
 //! fetches, therefore have their own channel. Links connect on first use and after a failure; retrying is up to the

@@ -1,4 +1,5 @@
-//! Forwards requests to the active controller in an Envelope (KIP-590), and relays its responses.
+//! Forwards requests to the active controller in an Envelope (KIP-590), and relays its responses. After a controller
+//! failover, a request is sent to the successor.
 
 use crate::interface::Frame;
 use crate::interface::rpc::{Rpc, RpcChannel, RpcError};

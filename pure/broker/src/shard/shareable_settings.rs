@@ -1,7 +1,7 @@
 //! Lists a node's settings for a bug report.
 //!
-//! A value is shown only if it cannot hold a secret: a number, a choice from a fixed set, or a text that is listed here. A new
-//! text setting is therefore withheld until someone adds it.
+//! A value is shown only if it cannot hold a secret: a number, a choice from a fixed set, or a text that is listed
+//! here. A new text setting is therefore withheld until someone adds it. Unknown settings are left out.
 
 use metadata::Image;
 use metadata::config::{self, ConfigEntry, Kind, Resource, ResourceKind, Settings, Source, Valid};

@@ -14,6 +14,8 @@
 //! | Waiting for the next target assignment | Until that is due |
 //! | Stable, in a consumer or streams group | 1250 ms, or beyond 250 members 5 ms per member, up to 5000 ms |
 //! | Stable, in a share group | 5000 ms |
+//!
+//! A waiting member's interval is at least 0.5 ms for each member of its group.
 
 use super::Step;
 use types::Timestamp;

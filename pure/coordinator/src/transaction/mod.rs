@@ -20,7 +20,8 @@
 //! whose id a new producer initializes, is aborted in the same way, with a higher epoch that fences the old producer.
 //!
 //! A deposed coordinator may have stale state, and producers act on being told that they committed or are fenced. So
-//! each such reply waits until a record is committed, even one that changes nothing.
+//! each such reply waits until a record is committed, even one that changes nothing. The producer is therefore
+//! redirected, whereas a Kafka coordinator that has just been replaced can refuse a commit with `INVALID_TXN_STATE`.
 
 mod admin;
 pub mod command;

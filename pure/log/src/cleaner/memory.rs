@@ -24,6 +24,7 @@ impl CleanMemory {
     }
 
     /// Shrinks the key map to fit. It keeps a quarter of a limit that the buffers would fill, so that passes stay few.
+    /// A compaction can therefore exceed a limit below about 5.3 MiB.
     #[must_use]
     pub fn within(self, bytes_max: usize) -> CleanMemory {
         let left = bytes_max.saturating_sub(BUFFER_BYTES).max(bytes_max / 4);

@@ -1,7 +1,8 @@
 //! Turns remote records into local segments again.
 //!
-//! They are appended to a second log in a subdirectory, which builds the indexes and snapshots. Its segments then move in front of
-//! the first local one, newest first, so the log is valid after every step.
+//! They are appended to a second log in a subdirectory, which builds the indexes and snapshots. Its segments then move
+//! in front of the first local one, newest first, so the log is valid after every step. Those moves sync a directory on
+//! the shard's thread, as does the first deletion of an uploaded segment.
 
 use crate::{Disk, DiskFile, Error, ErrorKind, FileRange, Identity, Log, Open, Reason, Span, names};
 use types::{Now, Offset};

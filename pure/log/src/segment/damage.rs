@@ -1,5 +1,6 @@
-//! The damaged ranges of a log that serves its other records. The files keep the damaged bytes, so that they can still be
-//! restored. Scans step over them, and a read that reaches one fails.
+//! The damaged ranges of a log that serves its other records. The files keep the damaged bytes, so that they can still
+//! be restored. Scans step over them, and a read that reaches one fails. Each start derives the ranges from the files
+//! again.
 
 use super::Segment;
 use super::list::Listed;

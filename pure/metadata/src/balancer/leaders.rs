@@ -1,4 +1,5 @@
-//! Evens out preferred leaders by reordering replica lists, which copies no data.
+//! Evens out preferred leaders by reordering replica lists, which copies no data. The new preferred leaders take over
+//! at the next preferred leader election.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};

@@ -124,11 +124,15 @@ pub enum Reason {
     Decommission,
     /// Restores a rack that the partition had to do without, or gives it a replica in its leader rack.
     RackHealing,
+    /// Its disk is above `vltava.balancing.disk.percent.max`.
     FullDisk,
+    /// It shares its rack with another replica while some rack has none, or its topic's leader rack has none.
     Racks,
     /// Evens out the replicas of one topic.
     ReplicaCount,
+    /// Evens out the bytes that the brokers hold.
     Bytes,
+    /// Evens out the brokers' write rates.
     Traffic,
 }
 

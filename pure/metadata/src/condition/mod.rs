@@ -25,11 +25,13 @@ pub enum Condition<'a> {
     Down,
 }
 
-/// Why a broker is degraded.
+/// Why a broker is degraded. The first four causes take it out of the ISRs. With `LowSpace` it leaves them only when
+/// the directory is full, and with `WrongClock` it stays in them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Cause {
     Unresponsive,
     Slow,
+    /// Appends, or fsyncs that a request waits for, are slow on one of its disks.
     SlowDisk,
     StaleMetadata,
     LowSpace,

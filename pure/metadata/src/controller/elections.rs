@@ -141,7 +141,8 @@ fn elect_one(
     change.record(index.0).ok_or_else(|| Refused::new(code, message))
 }
 
-/// Elects the preferred leaders that are in sync. Also returns whether more remain for another round.
+/// Elects the preferred leaders that are in sync. Also returns whether more remain for another round. It visits every
+/// partition, on the controller's thread.
 pub(super) fn balance(image: &Image, settings: &Settings) -> (Vec<Record>, bool) {
     let rules = Rules::new(image, settings);
     let prefer = |change: &mut Change<'_>| change.election = Election::Preferred;

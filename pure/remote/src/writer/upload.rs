@@ -13,8 +13,9 @@
 //!
 //! The bucket keeps the values that compaction removes until the log is uploaded again: when its copy has grown to
 //! twice its size, after a purge, or when the topic stops being compacted. A leader keeps tombstones until they are
-//! uploaded. A partition with transactions or group offsets is compacted only after two upload intervals and two
-//! minutes, because a restore may undo its newest records.
+//! uploaded. A new leader that finds a gap in inherited records that are not yet uploaded copies the whole log again,
+//! because the gap may have been a tombstone. A partition with transactions or group offsets is compacted only after
+//! two upload intervals and two minutes, because a restore may undo its newest records.
 
 use super::{Leader, Outcome, Splice, Writer, start};
 use crate::backoff::Backoff;

@@ -22,12 +22,14 @@ use vltava_client::{NodeId, Text, Timestamp};
 /// delete the dynamic config vltava.log.retention.paused.
 ///
 /// Until then you can repeat the restore, for example after missing objects have arrived. Stop the restored cluster,
-/// and do a dry run, which names the original's last point. Then restore into empty directories with that --point. What
-/// the first restored cluster wrote is left out.
+/// and do a dry run, which names the original's last point. Then restore into empty directories with that --point. That
+/// keeps everything that the original uploaded, even after the point, and leaves out what the first restored cluster
+/// wrote.
 ///
-/// Only the dry run and --force read all records. The dry run exits with 1 if an object is missing, corrupt or
-/// archived. With --force, consumers skip the missing offsets, so a transaction may be incomplete, and a compacted key
-/// may have an older value. A partition whose uploads never caught up starts empty.
+/// Only the dry run and --force read all records. If you skip both, a flipped bit shows only when a consumer reaches
+/// it. The dry run exits with 1 if an object is missing, corrupt or archived. With --force, consumers skip the missing
+/// offsets, so a transaction may be incomplete, and a compacted key may have an older value. A partition whose uploads
+/// never caught up starts empty.
 ///
 /// A restore needs --newest or --force if the cluster has transactions or groups but never had a restore point, if a
 /// topic was compacted after the point, or if a commit was uploaded after the backup but is dated before its point.

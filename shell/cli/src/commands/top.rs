@@ -23,7 +23,8 @@ const REFUSED_MAX: usize = 5;
 
 /// Show which clients and topics use the brokers most.
 ///
-/// On a terminal it refreshes until you press Ctrl-C. Otherwise it prints one sample.
+/// On a terminal it refreshes every two seconds until you press Ctrl-C. Otherwise, or with --once or --json, it prints
+/// one sample.
 ///
 /// For a client, IN/S and OUT/S are the bytes of requests and responses. ERR/S counts responses with an error and
 /// connections that were closed because of one, except errors in Metadata and in forwarded requests. THROTTLED is the

@@ -222,7 +222,8 @@ impl Producer {
     /// Sends all queued records without waiting for `linger.ms`, and waits until each is acknowledged or has failed.
     /// Failures are reported only to the records' futures and callbacks, which have run when this returns.
     ///
-    /// With `acks=0`, it waits until the brokers have read the records, or their connections have failed.
+    /// With `acks=0`, it waits until the brokers have read the records, or their connections have failed. That costs
+    /// one round trip.
     pub async fn flush(&self) {
         let open = self.shared.with(|sender, now| {
             sender.flush(now);

@@ -19,8 +19,9 @@ impl From<String> for Token {
 /// Supplies a token for each authentication, and may cache it until it expires. Implemented for closures that
 /// return a future of `Result<Token, String>`.
 ///
-/// Each call runs on its own thread, in a Tokio runtime that is not the application's, so it may block. An error is
-/// retried with the next connection, and a panic causes [`Error::Authentication`](crate::Error::Authentication).
+/// Each call runs on its own thread, in a Tokio runtime that is not the application's, so it may block. Its future is
+/// dropped if the connection closes first. An error is retried with the next connection, and a panic causes
+/// [`Error::Authentication`](crate::Error::Authentication).
 pub trait TokenSupplier: Send + Sync + 'static {
     fn token(&self) -> Pin<Box<dyn Future<Output = std::result::Result<Token, String>> + Send>>;
 }

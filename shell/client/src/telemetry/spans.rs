@@ -71,6 +71,8 @@ impl ProcessSpan {
 ///   record's headers. Those headers are replaced, and their span is linked.
 /// - `process TOPIC` covers one attempt of a handler of `Consumer::process`. Its parent is the record's `send` span.
 ///
+/// The client uses the global propagator. Without one, it writes no headers, so a consumer's span has no parent.
+///
 /// Attributes follow the messaging semantic conventions: topic, partition, offset, group and `error.type`. Keys and
 /// values are not recorded, but a handler's error message is. With the layer of `tracing-opentelemetry` 0.34, `tracing`
 /// spans become parents and children of these spans.

@@ -49,8 +49,9 @@ const OUT_BYTES: usize = 256 << 10;
 /// --since and --partition shorten it. --key waits up to --timeout for an open transaction, and with --decode also
 /// matches a key's JSON. It exits with 4 if no record matches, and with 5 if a partition could not be read to its end.
 ///
-/// If several partitions have the key, --latest warns and takes the latest timestamp. It exits with 5 if it cannot tell
-/// which value is the latest.
+/// --latest takes the key's highest offset in each partition. If several partitions have the key, it warns and takes
+/// the latest timestamp. It exits with 5 if it cannot tell which value is the latest, as when two different values have
+/// the same timestamp.
 #[derive(Debug, Args)]
 #[command(after_help = "Placeholders in --format, as in kcat:
   %k      key            %K  key size         %t  topic
@@ -62,7 +63,8 @@ const OUT_BYTES: usize = 256 << 10;
 Escapes: %% \\n \\r \\t \\0 \\xHH \\\\
 
 With --json, each line is an object. Keys and values that are not UTF-8 are printed as \
-key_base64 and value_base64. With --decode, a decoded value is JSON, and value_schema_id names its schema.
+key_base64 and value_base64. With --decode, a decoded value is JSON, and value_schema_id names its schema. \
+With --share-group, each object also has delivery_count.
 
 Examples:
   vltava consume rivers --from-beginning --exit-at-end

@@ -51,8 +51,8 @@ const BATCH_BYTES: usize = 256 << 10;
 and timestamp. Use key_base64 and value_base64 for binary data. With --value-subject or --key-subject, values or keys are \
 JSON, and are sent in the schema's format with its id.
 
-Files are normalized: UTF-16 is converted to UTF-8, and a byte-order mark, CRLF line endings and \
-trailing empty lines are stripped. Piped input is sent unchanged.
+Files are normalized: UTF-16 is converted to UTF-8, and a byte-order mark, CRLF or CR line endings \
+and trailing empty lines are stripped. Piped input is sent unchanged.
 
 Examples:
   echo Vltava | vltava produce rivers

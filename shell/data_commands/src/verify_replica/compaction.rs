@@ -1,7 +1,8 @@
 //! Decides whether compaction explains the records that are absent from the leader's log.
 //!
-//! A gap alone proves nothing, because a lost segment leaves one too. The cleaner removes a record only if it is aborted, has
-//! no key, is followed by a committed record with its key, or is an expired tombstone.
+//! A gap alone proves nothing, because a lost segment leaves one too. The cleaner removes a record only if it is
+//! aborted, has no key, is followed by a committed record with its key, or is an expired tombstone. So a key may be
+//! absent altogether if its last record in the replica is a tombstone older than `delete.retention.ms`.
 
 use super::inconclusive;
 use super::leader::Leader;

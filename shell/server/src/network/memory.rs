@@ -92,6 +92,7 @@ impl NetworkMemory {
         match pool {
             Pool::Requests | Pool::Responses => self.queued_bytes_max,
             // Socket buffers are charged only after they have filled, so they need room to overshoot.
+            // Connections therefore get at most a quarter of the budget.
             Pool::Connections => self.budget.bytes() / 4,
             _ => usize::MAX,
         }

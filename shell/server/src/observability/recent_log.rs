@@ -45,7 +45,7 @@ impl io::Write for Writer {
     }
 }
 
-/// Whether a line is kept. The log level of the process has no effect on this.
+/// Whether a line is kept: those of Vltava's own crates at `info` and above, whatever the log level of the process.
 pub(super) fn keeps(line: &Metadata<'_>) -> bool {
     *line.level() <= Level::INFO && line.target().split("::").next().is_some_and(|name| OWN_CRATES.contains(&name))
 }

@@ -12,6 +12,7 @@ const PARTITION_BYTES: usize = 512;
 const FREE_PARTITIONS: usize = 16;
 /// Fetches of more partitions leave an eighth of the pool to the others.
 const MODEST_PARTITIONS: usize = 128;
+/// While the pool is full, a fetch of more than `FREE_PARTITIONS` gets no records and is throttled for this long.
 const THROTTLE_MS: u16 = 100;
 
 /// The memory of a fetch that lists all its partitions. Without it, the consumer gets the response of an exceeded quota.

@@ -2,6 +2,8 @@
 //!
 //! The number of calls is bounded by their callers: a share partition has one write in flight, and a share group one
 //! initialization or deletion.
+//!
+//! The first call, made when the first share consumer joins, creates `__share_group_state`.
 
 use super::rpc::Kind;
 use crate::context::{Context, Deadline};

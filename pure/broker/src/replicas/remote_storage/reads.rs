@@ -2,9 +2,9 @@
 //! after a timeout. Deletions wait for uploads in the same way.
 //!
 //! DeleteRecords and DeleteTopics wait for half of their timeout and at most 15 s, because only uploaded records can be
-//! undeleted. Then they proceed, and the broker logs a warning. DeleteRecords does not wait for a failing bucket or an
-//! open transaction, and DeleteTopics stops waiting when its client disconnects. Records that are produced during the
-//! wait may be missed.
+//! undeleted. Then they proceed, and the broker logs a warning. With hundreds of partitions per broker, the upload may
+//! outlast the wait. DeleteRecords does not wait for a failing bucket or an open transaction, and DeleteTopics stops
+//! waiting when its client disconnects. Records that are produced during the wait may be missed.
 //!
 //! `read_committed`, share groups, lookups by time and fetching from followers all cover remote records. As in Kafka,
 //! the lookup of the largest timestamp covers only local ones. The last tiered offset (ListOffsets -5) includes the

@@ -9,6 +9,9 @@
 //! | The end of the log, or all of it | Go offline instead of truncating what they know to be committed |
 //! | A segment in the middle, with its indexes | Keep their records, but a new replica gets the leader's gap |
 //! | Its first segments | Adopt its log start offset, and delete those records too |
+//!
+//! Consumers then miss the lost records, and new records may reuse their offsets. The last two rows can also follow
+//! from an accepted loss. For a gap in the middle, the leader only logs a warning.
 
 use super::attempt::Repair;
 use crate::context::{Context, Deadline};

@@ -54,7 +54,8 @@ impl Sessions {
         idle.and_then(|idle| idle.memory.as_ref()).map_or(0, Lease::bytes)
     }
 
-    /// Keeps the session for the connection's next fetch, unless other fetches may need its memory.
+    /// Keeps the session for the connection's next fetch, unless the pool is over half full and other fetches may need
+    /// its memory.
     pub fn keep_implicit(&mut self, now: Instant, connection: ConnId, memory: Option<Lease>) {
         if memory.is_some() && self.budget.used(Pool::Sessions) > self.budget.max(Pool::Sessions) / 2 {
             self.close_implicit(connection);

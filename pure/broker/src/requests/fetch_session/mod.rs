@@ -158,6 +158,7 @@ pub(crate) struct SessionRequest {
     pub forgotten: Vec<PartKey>,
 }
 
+/// The sessions of followers count as replication, and only those of consumers use `Pool::Sessions`.
 fn pool(is_of_follower: bool) -> Pool {
     if is_of_follower { Pool::Replication } else { Pool::Sessions }
 }

@@ -2,6 +2,8 @@
 //!
 //! Too many members get `GROUP_MAX_SIZE_REACHED`, and a member that is too large `INVALID_REQUEST`. A topology or a
 //! number of tasks beyond its limit gets `STREAMS_INVALID_TOPOLOGY`. Further standby replicas are not assigned.
+//!
+//! As in Kafka 4.4, source topic patterns and topology updates get `INVALID_REQUEST`.
 
 /// Members of one group, whatever `group.streams.max.size` says.
 pub const MEMBERS_MAX: usize = 5_000;

@@ -162,6 +162,9 @@ impl Stored {
         self.members.keys().chain(self.targets.keys()).chain(self.current.keys()).collect()
     }
 
+    /// `Assigning` means that a new assignment is due, after the initial rebalance delay or the assignment interval. In
+    /// `Reconciling`, members are revoking tasks, or waiting for tasks that others revoke. In `Stable`, every member
+    /// has its target assignment.
     pub fn state(&self) -> &'static str {
         let (metadata, target_epoch) = (self.metadata(), self.target_metadata().epoch);
         if self.members.is_empty() {

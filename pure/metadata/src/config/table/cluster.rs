@@ -106,10 +106,10 @@ pub const TABLE: &[Definition] = &[
         .needs_element()
         .valid(Valid::ListOf(&["broker", "controller"]))
         .doc("Roles of this node: broker, controller, or both."),
-    long("replica.alter.log.dirs.io.max.bytes.per.second", "9223372036854775807")
-        .at_least(0)
-        .cluster_wide()
-        .doc("Maximum bytes per second for replica moves between log directories, divided among the shards."),
+    long("replica.alter.log.dirs.io.max.bytes.per.second", "9223372036854775807").at_least(0).cluster_wide().doc(
+        "Maximum bytes per second for replica moves between log directories, divided among the shards. It applies \
+         until a copy first catches up.",
+    ),
     int("replica.fetch.backoff.ms", "1000")
         .at_least(0)
         .doc("Backoff before a follower retries a failed fetch. Capped at 200 ms."),

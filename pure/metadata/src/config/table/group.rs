@@ -8,9 +8,10 @@ pub const TABLE: &[Definition] = &[
     like("group.consumer.assignor.offload.enable"),
     like("group.consumer.heartbeat.interval.ms"),
     like("group.consumer.session.timeout.ms"),
-    boolean("errors.deadletterqueue.copy.record.enable", "false")
-        .since(3)
-        .doc("Copies the key, value and headers of a record into its dead letter."),
+    boolean("errors.deadletterqueue.copy.record.enable", "false").since(3).doc(
+        "Copies the key, value and headers of a record into its dead letter, so that it can be sent back after \
+         the original is gone. Aborted records are not copied.",
+    ),
     string("errors.deadletterqueue.topic.name", "")
         .since(3)
         .doc("Topic that receives a share group's rejected and exhausted records. Empty for none."),
@@ -23,7 +24,10 @@ pub const TABLE: &[Definition] = &[
     like("group.share.heartbeat.interval.ms"),
     string("share.isolation.level", "read_uncommitted")
         .valid(Valid::OneOf(&["read_committed", "read_uncommitted"]))
-        .doc("With read_committed, a share group receives only committed transactional records."),
+        .doc(
+            "With read_committed, a share group receives only committed transactional records, and waits for open \
+             transactions.",
+        ),
     like("group.share.partition.max.record.locks").at_least(100),
     like("group.share.record.lock.duration.ms").at_least(1000),
     boolean("share.renew.acknowledge.enable", "true").doc("Allows consumers to renew the locks of their records."),

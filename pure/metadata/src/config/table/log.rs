@@ -81,8 +81,8 @@ pub const TABLE: &[Definition] = &[
          those that no other replica takes, so that reads and deletions keep working. 0 disables the check.",
     ),
     boolean("vltava.log.retention.paused", "false").cluster_wide().since(4).doc(
-        "Pauses retention, compaction and the expiry of group offsets. `vltava restore` sets it. A dynamic false \
-         does not override a static true.",
+        "Pauses retention, compaction and the expiry of group offsets, and keeps removed records in the bucket. \
+         `vltava restore` sets it. A dynamic false does not override a static true.",
     ),
     long("vltava.log.scrub.bytes.per.second", "8388608").at_least(0).cluster_wide().since(4).doc(
         "The rate at which a broker reads its logs in the background to find damage. 0 disables background scrubbing.",

@@ -11,8 +11,8 @@ pub const TABLE: &[Definition] = &[
     boolean("allow.everyone.if.no.acl.found", "false")
         .doc("Whether the authorizer allows every principal to access a resource that has no ACLs."),
     string("authorizer.class.name", "").doc(
-        "Set to org.apache.kafka.metadata.authorizer.StandardAuthorizer or \
-         kafka.security.authorizer.AclAuthorizer to enforce ACLs. If empty, ACLs are not enforced.",
+        "Set to org.apache.kafka.metadata.authorizer.StandardAuthorizer or kafka.security.authorizer.AclAuthorizer to \
+         enforce ACLs. If empty, ACLs are not enforced. With any other class, the node refuses to start.",
     ),
     int("connection.failed.authentication.delay.ms", "100")
         .at_least(0)
@@ -69,7 +69,7 @@ pub const TABLE: &[Definition] = &[
         .doc("The largest random amount that is added to the renewal window factor. The sum is capped at 0.95."),
     double("sasl.kerberos.ticket.renew.window.factor", "0.8")
         .per_broker()
-        .doc("The fraction of its lifetime after which this node's Kerberos ticket is renewed."),
+        .doc("The fraction of its remaining lifetime after which this node's Kerberos ticket is renewed."),
     class("sasl.login.callback.handler.class", NULL).inactive(PLUGIN),
     class("sasl.login.class", NULL).inactive(PLUGIN),
     int("sasl.login.connect.timeout.ms", NULL).inactive(OAUTH_CLIENT),
@@ -155,7 +155,8 @@ pub const TABLE: &[Definition] = &[
     class("ssl.engine.factory.class", NULL).per_broker().inactive(SECURITY_PLUGIN),
     password("ssl.key.password", NULL).per_broker().doc(
         "Password of the private key. For JKS it defaults to the store's password. In PKCS #12, the store's password \
-         also decrypts the keys. A PEM key may be encrypted as PKCS #8 with PBES2, PBE-SHA1-3DES or PBE-SHA1-RC2-40.",
+         also decrypts the keys. A PEM key may be encrypted as PKCS #8 with PBES2 (including hmacWithSHA1), \
+         PBE-SHA1-3DES or PBE-SHA1-RC2-40.",
     ),
     string("ssl.keymanager.algorithm", "SunX509").per_broker().inactive(TLS_PROVIDER),
     password("ssl.keystore.certificate.chain", NULL).per_broker().doc("The broker's certificate chain, in PEM format."),

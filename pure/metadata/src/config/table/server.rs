@@ -22,8 +22,8 @@ pub const TABLE: &[Definition] = &[
     ),
     class("client.quota.callback.class", NULL).inactive(QUOTA_CALLBACK),
     list("config.providers", "").cluster_wide().doc(
-        "Names of the env, file and directory providers that resolve placeholders. Only those declared at \
-         startup are used.",
+        "Names of the env, file and directory providers that resolve placeholders. Only those declared at startup are \
+         used, so that a client cannot add one to read files or variables.",
     ),
     long("connections.max.idle.ms", "600000").doc("Time without a request after which a connection is closed."),
     class("create.topic.policy.class.name", NULL).inactive(POLICY),
@@ -128,7 +128,10 @@ pub const TABLE: &[Definition] = &[
         "The racks of client addresses as CIDR:RACK pairs, for counting the traffic between racks. The first match applies.",
     ),
     list("vltava.console.proxies", "")
-        .doc("Addresses or CIDR ranges of the reverse proxies whose X-Forwarded-For header the web console believes."),
+        .doc(
+            "Addresses or CIDR ranges of the reverse proxies whose X-Forwarded-For header the web console trusts. \
+             Their requests never count as local.",
+        ),
     string("vltava.console.listener.name", NULL).doc(
         "Listener through which the web console connects to the cluster. If unset, a SASL listener if there is \
          one, and otherwise the inter-broker listener.",

@@ -25,7 +25,8 @@ enum Action {
 /// Put a node into maintenance, if it may be stopped now.
 ///
 /// It needs Alter on the cluster. `vltava broker list` then shows the condition `maintenance`, and `vltava doctor`
-/// prints a note instead of the problems that it explains.
+/// prints a note instead of the problems that it explains. If this host cannot reach the broker, the command goes
+/// through another one.
 ///
 /// With --extend, it also renews the maintenance while the node is down or another node is sick. If the node still runs
 /// and may no longer be stopped, the command says so and exits with 1.

@@ -17,9 +17,9 @@ use vltava_client::Offset;
 /// bucket, or the topic's name and configs in metadata backups. All topics that have had the name are checked before
 /// any is erased. To purge the copy of an undelete that no metadata backup knows yet, give its id.
 ///
-/// On S3 it also erases noncurrent versions, which needs s3:ListBucketVersions, s3:GetObjectVersion and
-/// s3:DeleteObjectVersion. Purge again when an Object Lock has ended. On Google Cloud Storage and Azure, erase versions
-/// and soft-deleted objects with the provider's tools.
+/// On S3 it also erases noncurrent versions, even after the grace period. That needs s3:ListBucketVersions,
+/// s3:GetObjectVersion and s3:DeleteObjectVersion. Purge again when an Object Lock has ended. On Google Cloud Storage
+/// and Azure, erase versions and soft-deleted objects with the provider's tools.
 ///
 /// Deleted records remain if their segment also has retained ones: delete the records up to the named offset, and purge
 /// again.

@@ -46,8 +46,9 @@ actions! {
 ///
 /// Each move has a reason. `racks` spreads a partition over more racks, or puts a replica into its topic's leader rack.
 /// `bytes` evens out a broker that is over 10 % and 1 GiB from the mean, and fills no disk beyond 95 %. `replica-count`
-/// brings the counts of each topic, and then the totals, within one of each other; sizes of up to 1 MiB do not count.
-/// `leader-count` changes only the preferred leader or its successor, and copies nothing.
+/// brings the counts of each topic, and then the totals, within one of each other, as far as racks and sizes allow;
+/// sizes of up to 1 MiB do not count. `leader-count` changes only the preferred leader or its successor, and copies
+/// nothing.
 ///
 /// It does not consider traffic, and also moves topics with vltava.balancing.enable=false.
 #[derive(Debug, Args)]

@@ -51,6 +51,10 @@ struct List {
 
 /// Show members, assignments, offsets and lag.
 ///
+/// Except for classic groups, it also shows epochs. For a consumer group it adds each member's protocol and target
+/// assignment, for a share group the number of members on each partition, and for a streams group the topology and each
+/// member's process and tasks.
+///
 /// With --json, group_type is classic, consumer, share or streams, and type is the protocol type, such as consumer or
 /// connect. The partitions of a share group have start_offset and members instead of committed and member.
 #[derive(Debug, Args)]

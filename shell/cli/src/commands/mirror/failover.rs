@@ -27,7 +27,8 @@ const EXTERNAL_POSITIONS: &str = "positions outside consumer groups may be ahead
 /// compacted topic that was behind can lack a key whose newest record is lost, if the source had already removed the
 /// older ones. A group that has offsets in only some partitions of a topic reads the others from the start.
 ///
-/// A dry run also says whether the source responds within 2 s. In JSON, the end of a range is exclusive.
+/// With --yes, the command returns once every broker accepts writes. A dry run also says whether the source responds
+/// within 2 s. In JSON, the end of a range is exclusive.
 #[derive(Debug, Args)]
 #[command(
     after_help = "It cannot be undone. While the source is available, use `vltava mirror promote`, which loses nothing. \

@@ -22,7 +22,8 @@ use terminal::table::count;
 /// with `vltava mirror alter`. Otherwise stop them and delete the group here, and the link copies it again.
 ///
 /// The command compares about 16 KiB or one batch at five places of each partition, for up to 10 s in all, and refuses
-/// if they differ or if it can read none. Only `vltava mirror verify` compares every record.
+/// if they differ or if it can read none. Only `vltava mirror verify` compares every record. A successful promotion
+/// returns once every broker accepts writes.
 ///
 /// With --topic, the link's other topics continue as mirrors. Once all are promoted, the link copies no new ones.
 #[derive(Debug, Args)]

@@ -72,7 +72,9 @@ pub(super) struct Settings {
     /// retention, and keeps the records that the source deletes.
     #[arg(long, value_name = "NAME=VALUE", value_parser = pair)]
     topic_config: Vec<(String, String)>,
-    /// Keep an hour on the disks and the rest in the bucket, except for compacted topics
+    /// Keep an hour on the disks and the rest in the bucket, except for compacted topics.
+    ///
+    /// It stands for the topic settings remote.storage.enable=true and local.retention.ms=3600000.
     #[arg(long)]
     tiered: bool,
 }

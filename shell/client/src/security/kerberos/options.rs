@@ -4,6 +4,9 @@
 //! keytab. If a keytab and a ticket cache are both enabled, the cache is tried first. `isInitiator=false` is allowed on
 //! a listener that nodes do not connect to. The behavior is always that of `renewTGT`, `storeKey`, `doNotPrompt` and
 //! `refreshKrb5Config` set to true.
+//!
+//! Without `keyTab` or `ticketCache`, the default keytab or cache is used. `debug`, `storePass`, `clearPass`,
+//! `tryFirstPass`, `client` and `renewTicket` have no effect.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -1,4 +1,7 @@
 //! Chooses the key of a key store that fits a handshake, as Java's default key manager does.
+//!
+//! The peer must support the key's type. If the broker requests certain CAs, a client's key must also be from one of
+//! them.
 
 use super::Identity;
 use crate::security::certificate::Certificate;

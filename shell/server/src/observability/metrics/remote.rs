@@ -23,7 +23,10 @@ pub const METRICS: &[Metric] = &[
     Metric::gauge("vltava_remote_restore_point_age_seconds", |scrape| {
         scrape.shards.iter().filter_map(|shard| Some(sample(&[], shard.restore_point_age_ms? / 1000))).collect()
     })
-    .help("Time since the last point up to which the bucket has every record and transaction. Reported by the active controller."),
+    .help(
+        "Time since the last point up to which the bucket has every record and transaction. Reported by the active \
+         controller, and only while there is a restore point.",
+    ),
     Metric::counter("vltava_remote_requests", |scrape| per_operation(scrape, |totals| &totals.requests))
         .labels(&["operation"])
         .help("Requests to the bucket: put, get, list and delete. Excludes immediate retries and the further pages of a listing."),

@@ -4,6 +4,8 @@
 //!
 //! For each directory, a shard has up to four threads for syncs and cold reads, and two for compaction and other long
 //! work. Checkpoints have a low priority, and one thread for each directory.
+//!
+//! A broker runs up to 32 downloads and 6 uploads, as far as their memory allows, also at a low priority.
 
 use super::job_queue::JobQueue;
 use crate::platform;

@@ -8,7 +8,8 @@ use std::path::Path;
 const METADATA: [&str; 4] =
     [".vltava_bootstrap", "__cluster_metadata", ".vltava_zookeeper_metadata", "bootstrap.checkpoint"];
 
-/// The mode bits that a new file or directory may have, by its path in the log directory.
+/// The mode bits that a new file or directory may have, by its path in the log directory. Files with secrets thus get
+/// 0600, and their directories 0700.
 pub fn allowed(path: &str) -> u32 {
     if holds_secrets(path) { 0o700 } else { 0o777 }
 }
