@@ -206,7 +206,9 @@ fn a_topic_that_is_newer_than_the_backup_counts_as_live_and_is_not_purged() {
     let directory = Scratch::new(env!("CARGO_TARGET_TMPDIR"), "new-topic");
     let (world, from) = with_topic_newer_than_backup(&directory);
     let listed = world.run(&format!("bucket deleted {from}"));
-    assert!(listed.contains("has no deleted topics") && listed.contains("count as live: rivers."), "{listed}");
+    // The first backup may be older than `lakes` too.
+    let is_live = listed.replace("lakes, ", "").contains("count as live: rivers.");
+    assert!(listed.contains("has no deleted topics") && is_live, "{listed}");
     let checked = || world.run(&format!("bucket deleted {from} --bootstrap {}", world.bootstrap()));
     assert!(!checked().contains("rivers"), "{}", checked());
     world.run("topic delete rivers");
