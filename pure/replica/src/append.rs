@@ -65,8 +65,9 @@ fn rules(config: &Config, now: Now, origin: Origin) -> Rules {
 /// The default of `message.timestamp.after.max.ms`. The topic's own value would make the markers of a transaction differ.
 const MARKER_AHEAD_MAX_MS: i64 = 3_600_000;
 
-/// Falls back to the local clock where the decision's time would do harm. A producer's state, and with it the epoch that
-/// fences its predecessor, expires by the timestamp of its last marker, and a future timestamp blocks retention.
+/// Falls back to the local clock if the decision's time is over an hour ahead, or older than half of
+/// `producer.id.expiration.ms`. A producer's state, and with it the epoch that fences its predecessor, expires by the
+/// timestamp of its last marker, and a future timestamp blocks retention.
 fn marker_timestamp(config: &Config, now: Now, decided_at: Timestamp) -> Timestamp {
     let harmless_ages = -MARKER_AHEAD_MAX_MS..=within_i64(config.producer_id_expiration_ms / 2);
     let is_harmless = decided_at >= Timestamp(0) && harmless_ages.contains(&now.wall.0.saturating_sub(decided_at.0));

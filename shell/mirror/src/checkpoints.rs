@@ -1,4 +1,4 @@
-//! What a link remembers about each partition, stored as the committed offsets of a group of its own.
+//! What a link remembers about each partition, stored as the committed offsets of the group `__vltava_mirror.LINK`.
 //!
 //! They are thereby replicated, compacted, backed up and deleted with their topic. A missing checkpoint only makes the link
 //! more cautious: the position of the copy is always the log end offset.

@@ -1,5 +1,7 @@
 //! Limits on requests that decode within their budget but would take far more memory to serve. Exceeding one closes the
 //! connection, as a request above `socket.request.max.bytes` does.
+//!
+//! The budget itself is 32 MiB of memory: about 130,000 partitions or groups, or 16 MiB of names.
 
 use super::{Request, Shard, Step};
 use crate::requests::forwarding::is_for_controller;

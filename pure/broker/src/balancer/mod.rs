@@ -2,6 +2,7 @@
 //! plan in a job, and starts and logs the moves a few at a time.
 //!
 //! Nothing here outlives a controller epoch. A new controller times every absence from its own start, and plans again.
+//! The healing delay also starts again when a broker returns during a mass failure.
 //!
 //! At most 50 moves run at a time, and 5 for each broker as their source, target or leader. Small moves, by default of
 //! up to 5 MiB, have their own limit: each broker takes part in as many as it can copy in one second, and in at most

@@ -1,7 +1,8 @@
 //! The owner of the files in the root of a log directory. No other module reads or writes them.
 //!
 //! Every change to a stopped node's directories has three phases: a read-only [`Scan`], a pure plan of [`Step`]s, and
-//! [`apply`]. A running node changes them only through [`Checkpoint`] jobs and [`mark_stopped`].
+//! [`apply`]. Startup, `takeover`, `cluster recover`, `restore` and `kafka-storage` share this code. A running node
+//! changes them only through [`Checkpoint`] jobs and [`mark_stopped`].
 //!
 //! # The files
 //!

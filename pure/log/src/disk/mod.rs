@@ -132,7 +132,8 @@ pub trait DiskFile: Clone + Send + Sync + 'static {
     /// Whether `length` bytes from `position` can probably be read without blocking.
     fn is_cached(&self, position: u64, length: u64) -> bool;
     /// Marks the file as suspect because sending a range failed and the cause was not observed. None of it counts as
-    /// cached until a read has shown whether the disk is healthy.
+    /// cached until a read has shown whether the disk is healthy. The response has already begun, so it cannot report
+    /// the error. The next fetch reads the file, and takes the replica offline if that fails.
     fn doubt(&self);
     fn is_in_doubt(&self) -> bool;
     /// Reads the range into the page cache. Blocks, so it belongs in a job.

@@ -4,6 +4,7 @@
 //! every change would copy for ever, or make an outage worse. These rules prevent that:
 //!
 //! - A move is an ordinary reassignment of one replica, so the old copy stays until the new one is in sync.
+//!   `unclean.leader.election.enable` never elects the unfinished copy.
 //! - A plan follows from the image and the brokers' load reports alone, so a new controller continues where the last
 //!   one stopped. The broker's `balancer` module times the absences and starts the moves, a few at a time.
 //! - Moves are planned in the order of [`Reason`]. The load is evened out only while all brokers are sound, nothing

@@ -138,8 +138,8 @@ pub(super) enum Election {
     Online,
     /// Elects [`Image::preferred_leader`] if it is in sync.
     Preferred,
-    /// As `Online`, with any live replica as the last fallback. Where logs are compared, it equals `Online`, and an
-    /// unclean election is a `Winner`.
+    /// As `Online`, with the first live replica of the assignment, even an empty one, as the last fallback. Where logs
+    /// are compared, it equals `Online`, and an unclean election is a `Winner`.
     Unclean,
     /// Elects a replica that the caller has chosen, usually by comparing logs. With `is_unclean`, it may lack committed
     /// records, so the ELR is cleared and the partition becomes `recovering`.

@@ -12,10 +12,11 @@
 //! memory, so objects have 16 MiB from a budget of 768 MiB, 8 MiB at 512 MiB, and 4 MiB below 384 MiB.
 //!
 //! The bucket keeps the values that compaction removes until the log is uploaded again: when its copy has grown to
-//! twice its size, after a purge, or when the topic stops being compacted. A leader keeps tombstones until they are
-//! uploaded. A new leader that finds a gap in inherited records that are not yet uploaded copies the whole log again,
-//! because the gap may have been a tombstone. A partition with transactions or group offsets is compacted only after
-//! two upload intervals and two minutes, because a restore may undo its newest records.
+//! twice its size, after a purge, or when the topic stops being compacted. The replaced copy then stays for the grace
+//! period, unless it is purged. A leader keeps tombstones until they are uploaded. A new leader that finds a gap in
+//! inherited records that are not yet uploaded copies the whole log again, because the gap may have been a tombstone. A
+//! partition with transactions or group offsets is compacted only after two upload intervals and two minutes, because a
+//! restore may undo its newest records.
 
 use super::{Leader, Outcome, Splice, Writer, start};
 use crate::backoff::Backoff;

@@ -19,12 +19,13 @@ use vltava_client::{NodeId, Text, Timestamp};
 ///
 /// The restored node can be any broker of the original cluster, or a dedicated controller. Topics keep their ids, and
 /// with --replace so does the cluster. Retention, compaction and the expiry of group offsets stay paused until you
-/// delete the dynamic config vltava.log.retention.paused.
+/// delete the dynamic config vltava.log.retention.paused. Topics that are not compacted are served from the bucket at
+/// once. Unless a topic is tiered, its replicas download it meanwhile.
 ///
-/// Until then you can repeat the restore, for example after missing objects have arrived. Stop the restored cluster,
-/// and do a dry run, which names the original's last point. Then restore into empty directories with that --point. That
-/// keeps everything that the original uploaded, even after the point, and leaves out what the first restored cluster
-/// wrote.
+/// Until you delete that config, you can repeat the restore, for example after missing objects have arrived. Stop the
+/// restored cluster, and do a dry run, which names the original's last point. Then restore into empty directories with
+/// that --point. That keeps everything that the original uploaded, even after the point, and leaves out what the first
+/// restored cluster wrote.
 ///
 /// Only the dry run and --force read all records. If you skip both, a flipped bit shows only when a consumer reaches
 /// it. The dry run exits with 1 if an object is missing, corrupt or archived. With --force, consumers skip the missing

@@ -32,10 +32,11 @@ const ROLLING: &str = "\nThe other nodes can keep running, unless they run a Kaf
 /// a value that conflicts with a static one, or a thread count above twice or below half the static one. It lists
 /// dynamic metric reporters and key stores, which only Kafka can check.
 ///
-/// With ZooKeeper, --back reports what Kafka's znodes lack. A znode above 1 MiB, such as that of a topic with about
-/// 8,000 ACLs, keeps its last value, and --back --apply fails until you reduce it or raise jute.maxbuffer on ZooKeeper
-/// and Kafka. ACLs for a name that is not a valid znode name, such as `a/b`, must be replaced, for example with
-/// prefixed ones. Dynamic broker passwords that were set through Vltava must go into the configuration file.
+/// With ZooKeeper, --back reports what Kafka's znodes lack, for example after a crash. A znode above 1 MiB, such as
+/// that of a topic with about 8,000 ACLs, keeps its last value, and --back --apply fails until you reduce it or raise
+/// jute.maxbuffer on ZooKeeper and Kafka. ACLs for a name that is not a valid znode name, such as `a/b`, must be
+/// replaced, for example with prefixed ones. Dynamic broker passwords that were set through Vltava must go into the
+/// configuration file.
 ///
 /// If Kafka has run on ZooKeeper after an import, repeat --apply on every node. That loses the metadata changes made
 /// under Vltava, and keeps the earlier metadata log in a directory whose name ends in `-stray`. It needs --force if it

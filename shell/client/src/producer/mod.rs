@@ -155,7 +155,8 @@ impl Producer {
     }
 
     /// Like [`send`](Producer::send), with a delivery callback. It is called exactly once, even if the record cannot be
-    /// enqueued. It usually runs on the producer's I/O thread, so it must not block. A panic there is logged.
+    /// enqueued. It usually runs on the producer's I/O thread, so it must not block. A panic there is logged, and
+    /// affects no other record.
     pub async fn send_with(
         &self,
         mut record: ProducerRecord,

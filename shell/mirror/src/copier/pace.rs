@@ -19,7 +19,8 @@ const FETCH_BYTES: (usize, usize) = (64 << 10, 16 << 20);
 const LIVE_CREDIT_MS: u64 = 2_000;
 const SAMPLE_MS: u64 = 2_000;
 
-/// Half of the pool for responses, which the lanes of all links divide among them.
+/// The memory for batches that are fetched but not yet appended: up to 1/32 of the budget, from the pool for responses.
+/// The lanes of all links divide it among them.
 pub(crate) struct Memory {
     budget: Arc<Budget>,
     request_bytes_max: usize,

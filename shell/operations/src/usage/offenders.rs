@@ -1,6 +1,7 @@
 //! Names the clients that misbehave, with the quota that would contain each, or else what to change in it.
 //!
 //! A rule compares counts with the client's open connections or its useful requests, so that size alone is no finding.
+//! `vltava doctor` applies the rules to the last one to two minutes of usage.
 //!
 //! | Finding | Thresholds, all of which must be reached |
 //! |---|---|
@@ -9,6 +10,9 @@
 //! | Request flood | 3,000 without records, 500 a second, 50 a second per connection, 90 % of its requests |
 //! | Errors | 300 errors, 10 a second, 2 a second per connection, half of its requests |
 //! | Most of the bytes | 1 MB/s, and 75 % of all clients' bytes |
+//!
+//! The last two findings are only notes. The last appears only while a broker reports an overload, such as
+//! `congested_disk`, `slow_replication` or `memory_pressure`.
 
 use super::Measure::{
     BytesIn, BytesOut, EmptyRequests, Errors, EvictedConnections, NewConnections, OpenConnections, ProducerIds,

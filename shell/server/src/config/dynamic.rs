@@ -1,7 +1,8 @@
 //! Applies the dynamic broker settings that the server enforces: listener security and connection limits.
 //!
 //! A change is validated by building the security of all listeners from it. Once committed, it applies to new
-//! connections as a whole.
+//! connections as a whole. Values can hold placeholders, but only for the config providers that the broker was started
+//! with.
 
 use super::security::{ListenerAccess, ListenerOverrides, OutboundSecurity, secure};
 use super::{Listener, bytes, enforcement};

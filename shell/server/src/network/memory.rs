@@ -9,7 +9,8 @@
 //!    completed a request above 1 KiB leaves two steps more, because a flood of frozen requests comes from such connections.
 //! 3. One request that has waited for long may *overdraw* the pool, so that neither its size nor smaller ones block it for ever.
 //!
-//! That wait is 200 ms. Every connection can always have one request of up to 1 KiB in progress.
+//! That wait is 200 ms. Every connection can always have one request of up to 1 KiB in progress. A connection itself
+//! counts as 2 KiB, or 8 KiB with TLS, plus what its socket buffers hold.
 
 use broker::HealthIssue;
 use broker::types::memory::{self, Budget, Pool};

@@ -1,7 +1,9 @@
 //! Keeps a node that was secured from starting without security by accident.
 //!
 //! The evidence is the node's last registration, in its metadata log or in ZooKeeper. An unchanged configuration therefore
-//! always starts, and a start that removes security on purpose needs to say so only once.
+//! always starts, and a start that removes security on purpose needs to say so only once. The start is also allowed
+//! while an unfenced broker has only PLAINTEXT listeners, so that a rolling restart that turns security on can be
+//! rolled back.
 //!
 //! A node that loses only its authorizer starts, and warns of `unenforced_acls`.
 

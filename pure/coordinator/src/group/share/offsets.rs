@@ -2,7 +2,8 @@
 //!
 //! They fail with `NON_EMPTY_GROUP` while it has members. Altering offsets needs `Read` on the group and the topics.
 //! Deleting them needs `Delete` on the group and `Read` on the topics, and restarts a topic at
-//! `share.auto.offset.reset`.
+//! `share.auto.offset.reset`. Deleting the group needs `Delete` on it. Describing its offsets needs `Describe` on the
+//! group and the topics.
 
 use super::command::{Partitions, Reply};
 use super::operations::{self, Kind, Results};

@@ -170,7 +170,7 @@ pub const TABLE: &[Definition] = &[
         .since(2)
         .doc(
             "Metadata store of a cluster that started in ZooKeeper. Change it online with `vltava cluster \
-             move-metadata`; it cannot be set for a single broker.",
+             move-metadata`; it cannot be set for a single broker, or while a node runs Kafka.",
         ),
     short(crate::upgrade::LEVEL_MAX, NULL).valid(Valid::Between(1, crate::upgrade::LATEST as i64)).doc(
         "The highest `vltava.version` that this node supports. A new cluster starts at this level, so that \

@@ -95,11 +95,10 @@ pub const TABLE: &[Definition] = &[
     long("socket.connection.setup.timeout.max.ms", "30000").inactive(NODE_TIMEOUTS),
     long("socket.connection.setup.timeout.ms", "10000").inactive(NODE_TIMEOUTS),
     int("socket.listen.backlog.size", "50").at_least(1).doc("Maximum number of connections waiting to be accepted."),
-    int("socket.receive.buffer.bytes", "102400")
-        .doc(
-            "Socket receive buffer size (SO_RCVBUF), or -1 for the operating system's default. If unset, the kernel \
+    int("socket.receive.buffer.bytes", "102400").doc(
+        "Socket receive buffer size (SO_RCVBUF), or -1 for the operating system's default. If unset, the kernel \
              tunes one busy connection for each 32 MiB of the memory budget, and the others get 100 KiB.",
-        ),
+    ),
     int("socket.request.max.bytes", "104857600")
         .at_least(1)
         .doc("Maximum size of a request. A larger one closes the connection before memory is allocated for it."),
@@ -125,13 +124,14 @@ pub const TABLE: &[Definition] = &[
     string(crate::mirror::SOURCES_DIR, "/etc/vltava/sources")
         .doc("Directory with a client properties file, NAME.properties, for each source of a mirror link."),
     list(crate::racks::NETWORKS, "").valid(Valid::Networks).cluster_wide().since(5).doc(
-        "The racks of client addresses as CIDR:RACK pairs, for counting the traffic between racks. The first match applies.",
+        "The racks of client addresses as CIDR:RACK pairs, for counting the traffic between racks. The first match \
+         applies. Produce and ShareFetch requests carry no rack, even with client.rack, so without a match their \
+         traffic counts as unknown.",
     ),
-    list("vltava.console.proxies", "")
-        .doc(
-            "Addresses or CIDR ranges of the reverse proxies whose X-Forwarded-For header the web console trusts. \
+    list("vltava.console.proxies", "").doc(
+        "Addresses or CIDR ranges of the reverse proxies whose X-Forwarded-For header the web console trusts. \
              Their requests never count as local.",
-        ),
+    ),
     string("vltava.console.listener.name", NULL).doc(
         "Listener through which the web console connects to the cluster. If unset, a SASL listener if there is \
          one, and otherwise the inter-broker listener.",
@@ -160,7 +160,8 @@ pub const TABLE: &[Definition] = &[
          existing cluster.",
     ),
     boolean(crate::deletion_protection::BROKER_SETTING, "false").cluster_wide().since(6).doc(
-        "Refuses the deletion of `__consumer_offsets`, `__transaction_state`, `__share_group_state` and the schema registry's topic.",
+        "Refuses the deletion of `__consumer_offsets`, `__transaction_state`, `__share_group_state` and the schema \
+         registry's topic. It cannot be set dynamically while a node runs Kafka.",
     ),
     string("vltava.log.format", "text")
         .valid(Valid::OneOf(&["text", "json"]))
@@ -171,13 +172,11 @@ pub const TABLE: &[Definition] = &[
          parents', including memory.high. The node refuses a budget above the limit at which the kernel would \
          kill it.",
     ),
-    int("vltava.shards", "0")
-        .between(0, 255)
-        .doc(
-            "Number of threads that serve partitions and clients. With 0, there is one for each available core, but \
+    int("vltava.shards", "0").between(0, 255).doc(
+        "Number of threads that serve partitions and clients. With 0, there is one for each available core, but \
              beyond two at most one for each 128 MiB of vltava.memory.bytes. It can change at any restart, and does \
              not affect the memory budget.",
-        ),
+    ),
     password("vltava.zookeeper.sasl.jaas.config", NULL)
         .doc("JAAS entry for SASL authentication to ZooKeeper, as in the Client section of Kafka's JAAS file."),
 ];

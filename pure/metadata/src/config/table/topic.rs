@@ -140,7 +140,10 @@ pub const TABLE: &[Definition] = &[
         .doc("Uploads the topic although it is not tiered. Setting it to false also deletes the backup.")
         .internal(),
     boolean("vltava.remote.recall.on.disable", "false")
-        .doc("Allows disabling remote.storage.enable, which then downloads the records that are only remote.")
+        .doc(
+            "Allows disabling remote.storage.enable, which then downloads the records that are only remote. It keeps \
+             the topic's objects, even if its backup is disabled. `vltava topic recall` sets it while it runs.",
+        )
         .internal(),
     boolean(schema_validation::KEY, "false")
         .since(4)

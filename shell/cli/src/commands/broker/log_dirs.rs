@@ -33,7 +33,7 @@ pub struct LogDirs {
 ///
 /// The copy is verified before it replaces the original. If it is damaged, the broker logs an error and keeps the
 /// original. After a restart of the broker, repeat the command. replica.alter.log.dirs.io.max.bytes.per.second limits
-/// the rate until the copy first catches up.
+/// the rate until the copy first catches up. As in Kafka, a replica is not compacted while it moves.
 #[derive(Debug, Args)]
 #[command(
     after_help = "Replicas stay online while they are copied. Without --wait, follow the progress with `vltava broker \

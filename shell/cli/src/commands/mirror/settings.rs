@@ -13,6 +13,8 @@ const TIERED: [(&str, &str); 2] = [("remote.storage.enable", "true"), ("local.re
 #[derive(Debug, Args)]
 pub(super) struct Settings {
     /// The client properties file NAME.properties in every broker's vltava.mirror.sources.dir
+    ///
+    /// It can have the options of the Java client or of librdkafka.
     #[arg(long, value_name = "NAME", value_parser = source_name, conflicts_with = "source_bootstrap")]
     source: Option<String>,
     /// The bootstrap servers of a source without TLS and authentication

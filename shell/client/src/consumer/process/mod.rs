@@ -37,8 +37,9 @@ impl Consumer {
     /// - Only offsets below which every record is finished are committed, also with `enable.auto.commit=false`.
     /// - An error, a panic, or taking longer than `max.poll.interval.ms` fails an attempt. After its retries, the record
     ///   goes to the [failure policy](ProcessOptions::on_failure).
-    /// - A revocation or shutdown first finishes the work in progress and commits it. Losing a partition, or dropping this
-    ///   future, cancels its handlers, and records repeat from the first unfinished one.
+    /// - A revocation or shutdown first finishes and commits the records up to the last one that has started, as far as
+    ///   time allows. Losing a partition, or dropping this future, cancels its handlers, and records repeat from the
+    ///   first unfinished one.
     ///
     /// Handlers run inside this future, so they can borrow. Spawn those that compute or block, and await the result.
     ///

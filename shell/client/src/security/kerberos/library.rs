@@ -1,4 +1,6 @@
 //! Loads the MIT Kerberos library and declares the part of its C interface that is used.
+//!
+//! The library is loaded only if GSSAPI is configured, and the build does not need it.
 #![expect(unsafe_code, reason = "the signatures are those of RFC 2744 and krb5.h, and the soname fixes the ABI")]
 
 use super::exit::{self, Function};

@@ -1,12 +1,13 @@
 //! The options of `Krb5LoginModule`, and the `sasl.kerberos.*` settings for ticket renewal.
 //!
 //! `principal` is required with a keytab and on nodes, and a cached ticket must belong to it. A listener requires a
-//! keytab. If a keytab and a ticket cache are both enabled, the cache is tried first. `isInitiator=false` is allowed on
-//! a listener that nodes do not connect to. The behavior is always that of `renewTGT`, `storeKey`, `doNotPrompt` and
-//! `refreshKrb5Config` set to true.
+//! keytab. If a keytab and a ticket cache are both enabled, the cache is tried first, and without `principal` the
+//! keytab is not used. `isInitiator=false` is allowed on a listener that nodes do not connect to. The behavior is
+//! always that of `renewTGT`, `storeKey`, `doNotPrompt` and `refreshKrb5Config` set to true.
 //!
-//! Without `keyTab` or `ticketCache`, the default keytab or cache is used. `debug`, `storePass`, `clearPass`,
-//! `tryFirstPass`, `client` and `renewTicket` have no effect.
+//! Without `keyTab` or `ticketCache`, the default keytab or cache is used. `serviceName` is an alternative to
+//! `sasl.kerberos.service.name`, and must equal it if both are set. `debug`, `storePass`, `clearPass`, `tryFirstPass`,
+//! `client` and `renewTicket` have no effect.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
