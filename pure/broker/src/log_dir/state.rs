@@ -6,7 +6,6 @@ use super::{CheckpointRow, Freshness, kafka_checkpoints, markers};
 use log::{DiskResult, DynDisk, SegmentList, Summary};
 use std::collections::BTreeMap;
 use std::fmt::Write;
-use std::str::Split;
 use types::{NodeId, Offset, PartitionIndex, Text, TopicPartition, Uuid};
 
 pub(super) const FILE: &str = ".vltava_state";
@@ -145,14 +144,16 @@ impl StateFile {
             ("joining", word) => header.joining = named(&JOINING, word)?,
             ("previous", crc) => self.previous_start_offsets_crc = u32::from_str_radix(crc, 16).ok()?,
             ("directory", rest) => header.directories.extend([id_and_text(rest).map(|(id, path)| (path, id))?]),
-            ("replica", rest) => self.state.replicas.push(decode_row(rest.split(' '))?),
+            ("replica", rest) => self.state.replicas.push(decode_row(rest)?),
             _ => return None,
         }
         Some(())
     }
 }
 
-fn decode_row(mut words: Split<'_, char>) -> Option<CheckpointRow> {
+fn decode_row(text: &str) -> Option<CheckpointRow> {
+    // The segment list is the rest of the line.
+    let mut words = text.splitn(10, ' ');
     let (topic, index) = (Text::from(words.next()?), PartitionIndex(words.next()?.parse().ok()?));
     let partition = TopicPartition { topic: Uuid::parse(words.next()?)?, partition: index };
     let mut offset = || words.next()?.parse().ok().map(Offset);

@@ -59,7 +59,7 @@ pub(crate) mod tail;
 pub(crate) mod verify;
 
 use crate::discard::Permit;
-use crate::epochs::Epochs;
+use crate::epochs::{Epochs, KnownEpochs};
 use crate::segment::scan::Found;
 use crate::segment::{PartitionDir, log_path, order, rewritten};
 use crate::state::Verification;
@@ -298,7 +298,8 @@ impl<D: Disk> Recovery<D> {
     }
 
     /// No checksum covers the leader epoch of a batch, and a wrong one would win elections. An epoch is written to the checkpoint before
-    /// its records. If that may be lost or outdated, only the next batch can contradict the epoch, or without one the `current` epoch.
+    /// its records, and to the list within a second of their commit. If both may be outdated, only the next batch can contradict the epoch,
+    /// or without one the `current` epoch.
     fn find_wrong_epoch(
         &self,
         log: &mut Log<D>,
@@ -321,10 +322,9 @@ impl<D: Disk> Recovery<D> {
         if let Some(stored) = stored.filter(|_| self.trust != Trust::PowerLost) {
             return Ok(new.into_iter().find(|(epoch, _)| Some(*epoch) > stored.latest()));
         }
-        if let Some((stored, summary)) = stored.zip(audit.summary())
-            && summary.confirms(stored)
-            && let Some(wrong) = log.find_moved_epoch_start(stored, summary.end)?
-        {
+        let known = audit.known_epochs(self, stored.cloned().unwrap_or_default());
+        let confirmed = audit.summary().filter(|summary| stored.is_some_and(|it| summary.confirms(it)));
+        if let Some(wrong) = log.find_moved_epoch_start(&known, confirmed.map_or(known.offsets.end, |it| it.end))? {
             return Ok(Some(wrong));
         }
         let summary = audit.summary().filter(|it| it.end <= log.end && it.confirms(&log.epochs));
@@ -529,16 +529,23 @@ impl<D: Disk> Recovery<D> {
 }
 
 impl<D: Disk> Log<D> {
-    /// The epoch and the offset of a batch below `end` that has taken on the epoch on the other side of a stored change.
-    fn find_moved_epoch_start(&mut self, stored: &Epochs, end: Offset) -> Result<Option<(LeaderEpoch, Offset)>, Error> {
+    /// The epoch and the offset of a batch below `end` that has taken on the epoch on the other side of a known change. Above the
+    /// known offsets, a new epoch can be that of a batch which has replaced a truncated one.
+    fn find_moved_epoch_start(
+        &mut self,
+        known: &KnownEpochs,
+        end: Offset,
+    ) -> Result<Option<(LeaderEpoch, Offset)>, Error> {
         let within = self.segments.first().map_or(self.end, |first| first.base)..end.min(self.end);
-        let moved = stored.entries().iter().filter(|entry| self.epochs.entries().binary_search(entry).is_err());
+        let (before, now) = (known.all.entries(), self.epochs.entries());
+        let added = now.iter().filter(|entry| known.offsets.contains(&entry.1) && before.binary_search(entry).is_err());
+        let moved = before.iter().filter(|entry| now.binary_search(entry).is_err()).chain(added);
         let probes = moved.flat_map(|(_, start)| [start.plus(-1), *start]).filter(|offset| within.contains(offset));
         for offset in Vec::from_iter(probes) {
             if let Some((_, Found { header, .. })) = self.seek(offset)?
                 && within.contains(&header.base_offset)
-                && Some(header.leader_epoch) <= stored.latest()
-                && stored.contradicts(header.base_offset, header.leader_epoch)
+                && (known.offsets.contains(&header.base_offset) || Some(header.leader_epoch) <= known.all.latest())
+                && known.all.contradicts(header.base_offset, header.leader_epoch)
             {
                 return Ok(Some((header.leader_epoch, header.base_offset)));
             }

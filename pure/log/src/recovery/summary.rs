@@ -129,7 +129,7 @@ impl Summary {
         (active.head.first, active.max_timestamp) = (self.fingerprints[1], self.active_max_timestamp);
         let mut list = Vec::from_iter(sealed.chain([active]));
         list[0].head.first = self.fingerprints[0];
-        SegmentList(list)
+        SegmentList(list, Epochs::default())
     }
 
     /// Whether these are the leader epochs of the records that it describes.

@@ -35,7 +35,7 @@ pub struct Survey {
     /// The offset after the last records that compaction may have removed.
     pub(super) compacted_to: Offset,
     pub(super) epochs: Epochs,
-    /// From the leader epoch checkpoint, and known as far as the summary confirms that.
+    /// See `Audit::known_epochs`.
     pub(super) stored_epochs: KnownEpochs,
     pub(super) is_compacted: bool,
     /// The files belong to another topic, partition or history, so none of their records counts.
@@ -71,14 +71,11 @@ impl Survey {
             Err(Error::Corrupt { .. }) => return Ok(Survey { is_foreign: true, ..survey }),
             checked => drop(checked?),
         }
-        survey.stored_epochs.all = recovery.load_epochs(&contents)?.unwrap_or_default();
-        let confirms = |epochs: &Epochs| evidence.summary.filter(|it| it.confirms(epochs));
-        let confirmed = confirms(&survey.stored_epochs.all).filter(|_| !evidence.is_only_replica);
-        // A truncation may have replaced the later batches, and a power loss the checkpoint that lists their epoch.
-        survey.stored_epochs.offsets =
-            confirmed.map(|it| it.first.max(it.own_epochs_from)..it.end.min(required_end)).unwrap_or_default();
+        let stored = recovery.load_epochs(&contents)?.unwrap_or_default();
+        let confirms = |epochs: &Epochs| evidence.summary.is_some_and(|it| it.confirms(epochs));
+        let (is_stored_current, stored_max) = (confirms(&stored), stored.latest().unwrap_or(LeaderEpoch::NONE));
         let audit = Audit::new(recovery, (evidence, list), &contents, None)?;
-        let stored_max = survey.stored_epochs.all.latest().unwrap_or(LeaderEpoch::NONE);
+        survey.stored_epochs = audit.known_epochs(recovery, stored);
         Surveyor {
             recovery,
             audit: &audit,
@@ -93,8 +90,7 @@ impl Survey {
         if survey.is_foreign {
             return Ok(Survey { start, end: start, required_end, is_foreign: true, ..Survey::default() });
         }
-        survey.may_be_stale =
-            survey.lacks_tail() && confirms(&survey.stored_epochs.all).or(confirms(&survey.epochs)).is_none();
+        survey.may_be_stale = survey.lacks_tail() && !is_stored_current && !confirms(&survey.epochs);
         let unanchored = survey.holes.partition_point(|hole| hole.anchor.is_some());
         survey.tail = survey.holes.get(unanchored).cloned().map(Box::new);
         // A follower has acknowledged records beyond its high watermark.

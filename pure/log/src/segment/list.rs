@@ -14,17 +14,23 @@
 //! | `digest`, of all batch headers | By scrubs, repairs and compaction, which also reads its output back |
 //! | `aborted_digest`, of the transaction index | At startup, and whenever the index is used |
 //! | `is_suspect` | Such a segment is read completely at each start, so a restored file is noticed |
+//!
+//! The list also repeats the leader epochs that `leader-epoch-checkpoint` may lose in a power loss. Kafka fsyncs that file for each
+//! new epoch of each partition; here one checkpoint makes them durable for the whole log directory.
 
 use super::Segment;
 use super::fingerprints::{Fingerprint, Head};
 use crate::checkpoint::{HEX_FIELD_BYTES, push_hex_field};
+use crate::epochs::Epochs;
 use crate::recovery::summary::add_to_digest;
 use crate::{Disk, Error, Log};
 use record::Header;
-use types::{Offset, Timestamp};
+use types::{LeaderEpoch, Offset, Timestamp};
 
 const VERSION: &str = "1";
 const FIELDS: usize = 12;
+/// The kernel has long written back the file that lists the earlier ones.
+const UNSYNCED_EPOCHS_MAX: usize = 32;
 
 /// A digest of the batch headers in the first `bytes` of a segment. It covers the records through their CRCs, and also the base
 /// offsets, lengths and leader epochs, which the CRCs omit. Appends extend it, and a scrub completes one that has fallen behind.
@@ -137,17 +143,22 @@ impl Listed {
     }
 }
 
-/// The segments of a log in order, ending with the active one. Empty if they are unknown, or the log was never written.
+/// The segments of a log in order, ending with the active one, and the leader epochs that began above its recovery point. Empty if
+/// they are unknown, or the log was never written.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct SegmentList(pub(crate) Vec<Listed>);
+pub struct SegmentList(pub(crate) Vec<Listed>, pub(crate) Epochs);
 
 impl SegmentList {
-    /// Printable ASCII without spaces.
+    /// Printable ASCII. Any leader epochs are a second word, which release 0.5 ignores in a state file.
     #[must_use]
     pub fn encode(&self) -> String {
         let mut text = String::with_capacity(self.0.len() * FIELDS * HEX_FIELD_BYTES) + VERSION;
         for (at, field) in self.0.iter().flat_map(|listed| listed.fields().into_iter().enumerate()) {
             push_hex_field(&mut text, if at == 0 { ',' } else { ':' }, field);
+        }
+        for (at, (epoch, start)) in self.1.entries().iter().enumerate() {
+            push_hex_field(&mut text, if at == 0 { ' ' } else { ',' }, epoch.0.cast_unsigned().into());
+            push_hex_field(&mut text, ':', start.0.cast_unsigned());
         }
         text
     }
@@ -155,10 +166,17 @@ impl SegmentList {
     /// `None` if the text is invalid or of an unknown version.
     #[must_use]
     pub fn decode(text: &str) -> Option<SegmentList> {
-        let mut entries = text.split(',');
+        let mut words = text.split(' ').map(|word| word.split(','));
+        let mut entries = words.next()?;
         entries.next().filter(|version| *version == VERSION)?;
         let list: Vec<Listed> = entries.map(Listed::decode).collect::<Option<_>>()?;
-        list.is_sorted_by(|it, next| it.base < it.end && it.end == next.base).then_some(SegmentList(list))
+        let epoch = |text: &str| {
+            let mut fields = text.splitn(2, ':').map(|field| u64::from_str_radix(field, 16).ok());
+            Some((LeaderEpoch(fields.next()??.try_into().ok()?), Offset(fields.next()??.try_into().ok()?)))
+        };
+        let epochs: Vec<_> = words.next().into_iter().flatten().map(epoch).collect::<Option<_>>()?;
+        let is_sorted = list.is_sorted_by(|it, next| it.base < it.end && it.end == next.base);
+        is_sorted.then(|| SegmentList(list, Epochs::from_entries(epochs)))
     }
 
     /// See [`Log::damaged_offsets`].
@@ -204,7 +222,9 @@ impl<D: Disk> Log<D> {
     #[must_use]
     pub fn segment_list(&self) -> SegmentList {
         let count = if self.end == Offset::ZERO { 0 } else { self.segments.len() };
-        SegmentList((0..count).map(|at| self.listed(at)).collect())
+        let recent = &self.epochs.entries()[self.epochs.entries().len().saturating_sub(UNSYNCED_EPOCHS_MAX)..];
+        let unsynced = recent.iter().copied().filter(|(_, start)| (self.synced_offset()..self.end).contains(start));
+        SegmentList((0..count).map(|at| self.listed(at)).collect(), Epochs::from_entries(unsynced))
     }
 
     /// As `segment_list`, for a log that has failed. The next recovery inspects the segment that `error` names.
@@ -262,7 +282,10 @@ mod tests {
                 is_unreadable: word() == 0,
             }
         };
-        SegmentList((0..3).map(entry).collect())
+        let segments = (0..3).map(entry).collect();
+        let epochs = (0..rng.below(3))
+            .map(|at| (LeaderEpoch(i32::MAX - 2 + i32::try_from(at).unwrap()), end.plus(at.cast_signed())));
+        SegmentList(segments, Epochs::from_entries(epochs))
     }
 
     #[test]
@@ -272,8 +295,13 @@ mod tests {
             let text = list.encode();
             assert_eq!(SegmentList::decode(&text).as_ref(), Some(&list));
             list.0.remove(1);
-            for bad in [&text[..text.len() - 2], &format!("{text}:0"), &format!("2{}", &text[1..]), &list.encode(), ""]
-            {
+            for bad in [
+                &text[..text.rfind(':').unwrap()],
+                &format!("{text}:0"),
+                &format!("2{}", &text[1..]),
+                &list.encode(),
+                "",
+            ] {
                 assert_eq!(SegmentList::decode(bad), None, "{bad}");
             }
         }

@@ -211,3 +211,56 @@ fn a_source_that_ends_before_the_anchor_fills_a_hole_only_with_the_damaged_batch
     assert_eq!(report(&step(&disk, 1, Action::Patch(survey, patch))), "end 6 in epoch 1, holes []");
     assert_eq!(files(&disk)[FIRST], flipped(&epochs, &[])[FIRST]);
 }
+
+/// That of a replicated log which was never synced.
+fn committed_checkpoint(epochs: &[i32], committed: i64) -> Checkpoint {
+    let current = Checkpoint::of(&written(epochs).log, false);
+    let evidence = Evidence { is_only_replica: false, committed_offset: Some(Offset(committed)), ..current.evidence };
+    Checkpoint { evidence, ..current }
+}
+
+/// Each state in which a power loss can leave the epoch checkpoint of a log with these `epochs`.
+fn with_older_epoch_checkpoints(all: &Files, epochs: &[i32]) -> impl Iterator<Item = MemoryDisk> {
+    (0..=epochs.len()).map(|count| {
+        let mut all = all.clone();
+        all.remove(EPOCH_CHECKPOINT);
+        all.extend(files(&written(&epochs[..count]).disk).remove_entry(EPOCH_CHECKPOINT));
+        disk_with(&all)
+    })
+}
+
+#[test]
+fn a_flipped_epoch_of_a_committed_batch_is_found_although_a_power_loss_has_outdated_the_epoch_checkpoint() {
+    let epochs = [1, 1, 3, 4, 4, 5, 7, 7];
+    let checkpoint = committed_checkpoint(&epochs, 6);
+    for (offset, mask) in (0..6).flat_map(|offset| [1, 2, 4].map(|mask| (offset, mask))) {
+        let files = flipped(&epochs, &[(offset, EPOCH, mask)]);
+        for (version, disk) in with_older_epoch_checkpoints(&files, &epochs).enumerate() {
+            let case = format!("offset {offset}, mask {mask}, version {version}");
+            let Checkpoint { evidence, list, .. } = checkpoint.clone();
+            let recovery = checkpoint.recovery(&disk, config(), Trust::PowerLost);
+            let step = Step { recovery, evidence, fingerprints: list, action: Action::Survey };
+            let survey = step.run_in(Some(LeaderEpoch(7))).unwrap().survey;
+            let first = survey.damage().next().map(|hole| hole.start);
+            assert_eq!(first, Some(Offset(offset.try_into().unwrap())), "{case}");
+            // A scrub finds the others, which change no epoch's start.
+            let (flipped, index) = (epochs[offset] ^ i32::from(mask), offset.saturating_sub(1));
+            if flipped >= epochs[index] && flipped <= epochs[offset + 1] {
+                assert!(checkpoint.recover(&disk, config(), Trust::PowerLost).is_err(), "{case}");
+            }
+        }
+    }
+}
+
+#[test]
+fn a_tail_that_was_replaced_since_the_checkpoint_is_no_damage() {
+    let checkpoint = committed_checkpoint(&[1, 1, 3, 3, 5, 5], 3);
+    let tails: [&[i32]; 5] = [&[3, 5, 5], &[], &[4, 4, 4, 4], &[3, 3, 3], &[6, 6, 7]];
+    for epochs in tails.map(|tail| [&[1, 1, 3], tail].concat()) {
+        // A truncation syncs the epoch checkpoint, but the list is older still.
+        for disk in with_older_epoch_checkpoints(&flipped(&epochs, &[]), &epochs) {
+            let (log, _) = checkpoint.recover(&disk, config(), Trust::PowerLost).unwrap();
+            assert_eq!(log.end_offset(), Offset(epochs.len().try_into().unwrap()), "{epochs:?}");
+        }
+    }
+}
