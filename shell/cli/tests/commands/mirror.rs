@@ -125,6 +125,8 @@ fn reports_name_only_what_the_caller_may_describe() {
         source~ broker can-stop 1 => rivers-0 & (hidden)-0 & !secret & exit 1
         source: kafka-acls --add --allow-principal User:ANONYMOUS --operation Describe --cluster
         source~ mirror describe old --partitions => link old & rivers mirroring 1 & (hidden 1) mirroring 1 & topics rivers & !secret & !covert
+        source: mirror failover old --topic rivers --dry-run => probing it needs Alter & !did not respond
+        source: mirror failover old --topic rivers --dry-run --json => "source_reachable":null
         source: mirror list --json => "topics":2"#,
     );
 }

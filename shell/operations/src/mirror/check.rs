@@ -5,7 +5,7 @@ use crate::error::OperationError;
 use crate::session::{AdminSession, all};
 use ::mirror::requests::Query;
 use std::time::Duration;
-use vltava_client::Target;
+use vltava_client::{Error, ErrorCode, Target};
 
 /// A failover must not wait long for a dead source.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
@@ -73,10 +73,17 @@ pub async fn check_change(
     Ok(Some(report))
 }
 
-/// False also if it is slow to respond.
+/// Whether the source responds in time. `None` if the caller is not authorized to probe it.
+pub async fn probe_source(session: &dyn AdminSession, link: &str, spec: &Spec) -> Option<bool> {
+    match session.client().call_admin(Target::Any, probe(link, spec).expecting::<Report>(), PROBE_TIMEOUT).await {
+        Err(Error::Refused(refused)) if refused.code == ErrorCode::CLUSTER_AUTHORIZATION_FAILED => None,
+        probed => Some(probed.is_ok_and(|report| report.cluster_id == spec.cluster_id)),
+    }
+}
+
+/// False also if [`probe_source`] cannot tell.
 pub async fn is_source_reachable(session: &dyn AdminSession, link: &str, spec: &Spec) -> bool {
-    let probed = session.client().call_admin(Target::Any, probe(link, spec).expecting::<Report>(), PROBE_TIMEOUT).await;
-    probed.is_ok_and(|report| report.cluster_id == spec.cluster_id)
+    probe_source(session, link, spec).await == Some(true)
 }
 
 /// Whether the source's file names a registry that the link does not copy. It may have been added after the link's creation.

@@ -61,13 +61,14 @@ impl Failover {
         };
         let mut json = json!({ "link": link, "failed_over": self.yes });
         if self.mode.dry_run {
-            let is_reachable = mirror::is_source_reachable(session, link, &mirror::spec_of(&status)?).await;
+            let is_reachable = mirror::probe_source(session, link, &mirror::spec_of(&status)?).await;
             json["source_reachable"] = json!(is_reachable);
             plan.warnings.push(match is_reachable {
-                true => format!(
+                Some(true) => format!(
                     "the source is still reachable: try `vltava mirror promote {link}`, which refuses to lose records"
                 ),
-                false => "the source did not respond, but its clients may still reach it: stop them".to_owned(),
+                Some(false) => "the source did not respond, but its clients may still reach it: stop them".to_owned(),
+                None => "the source may still be reachable: probing it needs Alter on the cluster".to_owned(),
             });
         }
         plan.warnings.push(EXTERNAL_POSITIONS.to_owned());
