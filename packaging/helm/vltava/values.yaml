@@ -24,7 +24,7 @@ image:
   # recognizes them by their tag, or because chart 0.1.0 installed them. Set it to true if you pushed a newer image
   # under the installed tag, and to false for an old image with another tag, or if the certificate sidecar or the
   # decommission Job does not find sh. Without a shell, the chart omits both: restart the pods after each renewal, and
-  # decommission brokers yourself.
+  # decommission brokers yourself. With tls.certManager, also set tls.reload to false.
   shell: auto
 
 # With `kubectl apply`, which ignores hooks, run the decommission Job before you apply a lower number.

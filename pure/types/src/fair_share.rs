@@ -41,7 +41,8 @@ pub fn is_scarce(budget: &Budget, pool: Pool) -> bool {
     budget.used(pool) >= budget.max(pool) / 100 * SOFT_LIMIT_PERCENT
 }
 
-/// The bytes up to which one of `owners` may grow while the pool is scarce.
+/// The bytes up to which one of `owners` may grow while the pool is scarce: the larger of half the pool's free memory and
+/// an equal part of [`reserve`].
 #[must_use]
 pub fn allowance(budget: &Budget, pool: Pool, owners: usize) -> usize {
     (budget.free(pool) / 2).max(reserve(budget, pool) / owners.max(1))

@@ -5,8 +5,7 @@
 //! Beyond the pool, the subjects that hold the most get status 503 for new versions. The shards of a broker share a
 //! quarter of the pool for parsed schemas.
 //!
-//! While the pool is scarce, the allowance of an application's subjects is half of what is free, and at least an equal
-//! part of the reserve.
+//! While the pool is scarce, an application's subjects may grow up to their `fair_share::allowance`.
 
 use crate::Catalog;
 use crate::api::ApiError;

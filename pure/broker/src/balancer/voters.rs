@@ -6,7 +6,7 @@
 //! The successor is a node with the controller role, but not a broker with `controller.quorum.auto.join.enable=false`.
 //! It is never degraded, in maintenance or cordoned. If the number of voters is even to begin with, a lost one is only
 //! removed. A rack with a majority gives one vote to a rack that has none, five minutes after the last restart. A
-//! replaced voter that returns is an observer, and gets a vote only if its rack needs one.
+//! replaced voter that returns is an ordinary observer: it does not get its vote back, but can succeed another voter.
 
 use metadata::Image;
 use metadata::condition::Condition;

@@ -1,7 +1,7 @@
 //! Charges the producer state of this shard's replicas to the memory budget, by topic, and decides whether a leader accepts a new
 //! producer. Followers and recovery accept every producer.
 //!
-//! While the pool is scarce, a topic's allowance is half of what is free, and at least an equal part of the reserve.
+//! While the pool is scarce, a topic may grow up to its `fair_share::allowance`.
 
 use crate::context::Context;
 use crate::interface::metrics::HealthIssue;

@@ -10,7 +10,8 @@ use crate::replicas::table::Table;
 use std::collections::{BTreeMap, BTreeSet};
 use types::{Instant, NodeId, Offset, TopicPartition};
 
-/// The most active partitions that one sample reads. A busy shard takes a sample every 250 ms.
+/// How many active partitions one sample reads in turn, besides those with the oldest waits. A busy shard takes a
+/// sample every 250 ms.
 const SAMPLED_MAX: usize = 64;
 /// Kafka's default `replica.fetch.wait.max.ms`, which the demotion timeout allows for.
 const USUAL_FETCH_WAIT_MS: u64 = 500;

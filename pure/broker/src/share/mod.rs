@@ -51,8 +51,7 @@ use waiters::Waiter;
 /// Above this memory for its share partitions, a shard loads no more of them and puts no new records in flight. Above
 /// twice as much it also rejects acknowledgements that split a range.
 const BYTES_MAX: usize = 64 << 20;
-/// While the memory of groups is scarce, a share group gets the allowance of one among this many on each shard. That is
-/// half of what is free, and at least an equal part of the pool's reserve.
+/// While the memory of groups is scarce, a share group gets the `fair_share::allowance` of one among this many on each shard.
 const SCARCE_GROUPS: usize = 4;
 const CACHED_GROUPS_MAX: usize = 256;
 

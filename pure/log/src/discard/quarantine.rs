@@ -4,8 +4,8 @@
 //! space than the log did. Older ones are evicted beyond a limit, and all of them when the disk is nearly full.
 //!
 //! Crash recovery, repairs, accepted losses and divergence from the leader quarantine records. So does restarting the
-//! log after uploaded records that could not be verified. Retention, compaction, DeleteRecords and completed moves
-//! never do. Every start logs the names of the files.
+//! log at the end of the remote records, unless those are shown to include the local ones. Retention, compaction,
+//! DeleteRecords and completed moves never do. Every start logs the names of the files.
 //!
 //! - A partition keeps 16 files and 1 GiB, or its latest removal if that is larger.
 //! - All are deleted when free space is below both 5 % and 1 GiB, and when the replica is removed.

@@ -25,8 +25,8 @@ pub enum Condition<'a> {
     Down,
 }
 
-/// Why a broker is degraded. The first four causes take it out of the ISRs. With `LowSpace` it leaves them only when
-/// the directory is full, and with `WrongClock` it stays in them.
+/// Why a broker is degraded. A cause whose [`Fitness`] is `Lags` takes it out of the ISRs that can do without it. With
+/// `LowSpace` it leaves them only when the directory is full, and with `WrongClock` it stays in them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Cause {
     Unresponsive,

@@ -18,9 +18,9 @@ use vltava_client::{NodeId, Text, Timestamp};
 /// Rebuild a cluster, or some of its topics, from its bucket on one empty node.
 ///
 /// The restored node can be any broker of the original cluster, or a dedicated controller. Topics keep their ids, and
-/// with --replace so does the cluster. Retention, compaction and the expiry of group offsets stay paused until you
-/// delete the dynamic config vltava.log.retention.paused. Topics that are not compacted are served from the bucket at
-/// once. Unless a topic is tiered, its replicas download it meanwhile.
+/// with --replace so does the cluster. Topics that are not compacted are served from the bucket at once, while the
+/// replicas of those that are not tiered download them. Retention, compaction and the expiry of group offsets stay
+/// paused until you delete the dynamic config vltava.log.retention.paused.
 ///
 /// Until you delete that config, you can repeat the restore, for example after missing objects have arrived. Stop the
 /// restored cluster, and do a dry run, which names the original's last point. Then restore into empty directories with

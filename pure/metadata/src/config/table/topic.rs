@@ -131,9 +131,9 @@ pub const TABLE: &[Definition] = &[
         .since(5)
         .doc(
             "The broker.rack whose replicas are the preferred leaders. Others lead while those are out of sync, \
-             degraded or in maintenance, and then until the next preferred election. New partitions get a replica \
-             there, unless they are assigned by hand. Tools that take the first replica for the preferred leader may \
-             report the topic as imbalanced.",
+             degraded or in maintenance. Leadership returns at the next preferred leader election. New partitions get \
+             a replica there, unless they are assigned by hand. Tools that take the first replica for the preferred \
+             leader may report the topic as imbalanced.",
         )
         .internal(),
     boolean("vltava.remote.backup.enable", "true")

@@ -2,8 +2,8 @@
 //!
 //! It covers the offset, key, value, headers and timestamp of each record and transaction marker that both sides
 //! retain, whatever the link's rate. It skips a mirror whose source topic is deleted, with a warning. After a
-//! promotion, it stops where the copy ended. Offsets that the source deleted before they were copied count as a
-//! difference.
+//! promotion, it stops where the copy ended. Until then, offsets that the source deleted before they were copied count
+//! as a difference.
 
 use super::{Selection, lines};
 use clap::Args;

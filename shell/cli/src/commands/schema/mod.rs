@@ -26,8 +26,8 @@ const SUBJECT_NOT_FOUND: u32 = 40401;
 /// All commands choose their registry in the same way. First comes --schema-registry, the client property
 /// schema.registry.url, or VLTAVA_SCHEMA_REGISTRY. A URL may have a path, and several are separated by commas and tried
 /// in turn. This command then needs no broker. The variable is ignored with a profile, or if the command line names
-/// another cluster than VLTAVA_BOOTSTRAP. If VLTAVA_BOOTSTRAP is not set, the variable applies to any address, with a
-/// warning.
+/// another cluster than VLTAVA_BOOTSTRAP. Without a profile and without VLTAVA_BOOTSTRAP, VLTAVA_SCHEMA_REGISTRY
+/// applies to any cluster, with a warning if the command line names one.
 ///
 /// Otherwise they use the cluster's own registry, if it reports this cluster's id: on a bootstrap host at its port plus
 /// 8989, or else at the port in the brokers' settings, which needs DescribeConfigs on the cluster. It gets the
