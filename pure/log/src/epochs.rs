@@ -149,6 +149,12 @@ impl Epochs {
         epochs
     }
 
+    /// These epochs below `offset`, and the `later` ones from there on.
+    pub(crate) fn spliced(&self, offset: Offset, later: &Epochs) -> Epochs {
+        let earlier = self.entries.iter().filter(|(_, start)| *start < offset);
+        Epochs::from_entries(earlier.chain(later.entries.iter().filter(|(_, start)| *start >= offset)).copied())
+    }
+
     pub(crate) fn clear(&mut self) {
         self.entries.clear();
     }

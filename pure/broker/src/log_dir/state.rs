@@ -220,6 +220,7 @@ mod tests {
                 cleaned_to: offset(),
                 freshness: FRESHNESS[usize::try_from(rng.below(5)).unwrap()].0,
                 summary: rng.one_in(2).then(Summary::default),
+                segments: SegmentList::decode(["1", "1 9,2:0,3:7", "1 0,0:0"][pick(rng)]).unwrap(),
                 ..CheckpointRow::empty(0, Text::from("a.b-c"), partition)
             }
         };

@@ -3,9 +3,9 @@
 
 use super::cases::{Certainty, DigestFact, Fact, Verdict};
 use super::leftovers::{self, Contents};
-use crate::epochs::{Epochs, KnownEpochs};
+use crate::epochs::Epochs;
 use crate::segment::fingerprints::Fingerprint;
-use crate::segment::list::{Digest, Listed};
+use crate::segment::list::{Digest, Listed, UnsyncedEpochs};
 use crate::segment::{PartitionDir, rewritten};
 use crate::{Disk, DiskFile, Error, Evidence, Open, Reason, Recovery, SegmentList, Summary, Trust, names};
 use record::Header;
@@ -253,27 +253,18 @@ impl Audit {
         move |base| self.list.get(base).filter(is_binding).map(|listed| listed.digest).unwrap_or_default()
     }
 
-    /// The epochs of the committed batches, if the summary confirms them. They are those of `stored`, the leader epoch checkpoint,
-    /// and those of the list where a power loss has left an older version of that file.
-    pub(crate) fn known_epochs<D: Disk>(&self, recovery: &Recovery<D>, stored: Epochs) -> KnownEpochs {
-        // A truncation may have replaced the later batches.
-        let committed = required_end(recovery, self.evidence);
-        let spliced = |before: &Epochs, at: Offset, after: &Epochs| {
-            let before = before.entries().iter().filter(|(_, start)| *start < at);
-            Epochs::from_entries(before.chain(after.entries().iter().filter(|(_, start)| *start >= at)).copied())
-        };
-        let summary = self.summary().filter(|_| !self.evidence.is_only_replica);
-        let offsets = summary.map(|it| it.first.max(it.own_epochs_from)..it.end.min(committed)).unwrap_or_default();
-        let confirms = |epochs: &Epochs| summary.is_some_and(|it| it.confirms(epochs));
-        let unsynced = self.list.1.entries().first().filter(|_| recovery.trust == Trust::PowerLost);
-        match unsynced.map(|(_, start)| spliced(&stored, *start, &self.list.1)) {
-            _ if confirms(&stored) => KnownEpochs { all: stored, offsets },
-            Some(restored) if confirms(&restored) => {
-                types::mark!("epochs-restored-from-the-list");
-                KnownEpochs { all: spliced(&restored, offsets.end, &stored), offsets }
-            }
-            Some(_) | None => KnownEpochs { all: stored, offsets: Range::default() },
+    /// The leader epoch checkpoint as of the summary, and the offset up to which it describes the batches. `None` unless the summary
+    /// confirms it. Where a power loss has left an older version of the `stored` file, the list has the rest.
+    pub(crate) fn confirmed_epochs(&self, trust: Trust, stored: &Epochs) -> Option<(Epochs, Offset)> {
+        let summary = self.summary()?;
+        if summary.confirms(stored) {
+            return Some((stored.clone(), summary.end));
         }
+        let UnsyncedEpochs { epochs, high_watermark } = &self.list.1;
+        let (_, first) = epochs.entries().first().filter(|_| trust == Trust::PowerLost)?;
+        let restored = Some(stored.spliced(*first, epochs)).filter(|restored| summary.confirms(restored))?;
+        // The file may also be newer than the summary, after a truncation of uncommitted records.
+        Some((restored.spliced(high_watermark.next(), stored), *high_watermark))
     }
 
     pub(crate) fn accepts_loss(&self) -> bool {

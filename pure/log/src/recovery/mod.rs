@@ -59,7 +59,7 @@ pub(crate) mod tail;
 pub(crate) mod verify;
 
 use crate::discard::Permit;
-use crate::epochs::{Epochs, KnownEpochs};
+use crate::epochs::Epochs;
 use crate::segment::scan::Found;
 use crate::segment::{PartitionDir, log_path, order, rewritten};
 use crate::state::Verification;
@@ -72,6 +72,7 @@ use cases::{Certainty, Verdict};
 use leftovers::Contents;
 use loader::Loader;
 use std::collections::BTreeSet;
+use std::ops::Range;
 use std::sync::Arc;
 use symptoms::Examination;
 use types::{LeaderEpoch, Now, Offset};
@@ -298,8 +299,8 @@ impl<D: Disk> Recovery<D> {
     }
 
     /// No checksum covers the leader epoch of a batch, and a wrong one would win elections. An epoch is written to the checkpoint before
-    /// its records, and to the list within a second of their commit. If both may be outdated, only the next batch can contradict the epoch,
-    /// or without one the `current` epoch.
+    /// its records, and to the list about a second after their first commit. If both may be outdated, only the next batch can
+    /// contradict the epoch, or without one the `current` epoch.
     fn find_wrong_epoch(
         &self,
         log: &mut Log<D>,
@@ -322,9 +323,11 @@ impl<D: Disk> Recovery<D> {
         if let Some(stored) = stored.filter(|_| self.trust != Trust::PowerLost) {
             return Ok(new.into_iter().find(|(epoch, _)| Some(*epoch) > stored.latest()));
         }
-        let known = audit.known_epochs(self, stored.cloned().unwrap_or_default());
-        let confirmed = audit.summary().filter(|summary| stored.is_some_and(|it| summary.confirms(it)));
-        if let Some(wrong) = log.find_moved_epoch_start(&known, confirmed.map_or(known.offsets.end, |it| it.end))? {
+        let own_epochs_from = audit.summary().map_or(log.end, |summary| summary.own_epochs_from);
+        if let Some((known, end)) = audit.confirmed_epochs(self.trust, stored.unwrap_or(&Epochs::default()))
+            && let Some(wrong) = log.find_moved_epoch_start(&known, own_epochs_from..end)?
+        {
+            types::mark!("listed-epochs-contradict-a-batch", stored != Some(&known));
             return Ok(Some(wrong));
         }
         let summary = audit.summary().filter(|it| it.end <= log.end && it.confirms(&log.epochs));
@@ -529,23 +532,22 @@ impl<D: Disk> Recovery<D> {
 }
 
 impl<D: Disk> Log<D> {
-    /// The epoch and the offset of a batch below `end` that has taken on the epoch on the other side of a known change. Above the
-    /// known offsets, a new epoch can be that of a batch which has replaced a truncated one.
+    /// The epoch and the offset of a batch below `own.end` that contradicts `known` next to the start of an epoch. A later epoch
+    /// than all known ones proves nothing, because that batch may have replaced a lost or truncated one. Below `own`, Kafka may
+    /// have left epochs out.
     fn find_moved_epoch_start(
         &mut self,
-        known: &KnownEpochs,
-        end: Offset,
+        known: &Epochs,
+        own: Range<Offset>,
     ) -> Result<Option<(LeaderEpoch, Offset)>, Error> {
-        let within = self.segments.first().map_or(self.end, |first| first.base)..end.min(self.end);
-        let (before, now) = (known.all.entries(), self.epochs.entries());
-        let added = now.iter().filter(|entry| known.offsets.contains(&entry.1) && before.binary_search(entry).is_err());
-        let moved = before.iter().filter(|entry| now.binary_search(entry).is_err()).chain(added);
-        let probes = moved.flat_map(|(_, start)| [start.plus(-1), *start]).filter(|offset| within.contains(offset));
-        for offset in Vec::from_iter(probes) {
+        let within = self.segments.first().map_or(self.end, |first| first.base)..own.end.min(self.end);
+        let [before, now] = [known, &self.epochs].map(|it| BTreeSet::from_iter(it.entries().iter().copied()));
+        let moved = before.difference(&now).chain(now.difference(&before).filter(|(_, start)| own.contains(start)));
+        for offset in moved.flat_map(|(_, start)| [start.plus(-1), *start]).filter(|offset| within.contains(offset)) {
             if let Some((_, Found { header, .. })) = self.seek(offset)?
                 && within.contains(&header.base_offset)
-                && (known.offsets.contains(&header.base_offset) || Some(header.leader_epoch) <= known.all.latest())
-                && known.all.contradicts(header.base_offset, header.leader_epoch)
+                && Some(header.leader_epoch) <= known.latest()
+                && known.contradicts(header.base_offset, header.leader_epoch)
             {
                 return Ok(Some((header.leader_epoch, header.base_offset)));
             }

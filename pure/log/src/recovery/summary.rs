@@ -7,7 +7,7 @@ use crate::checkpoint::{HEX_FIELD_BYTES, push_hex_field};
 use crate::epochs::Epochs;
 use crate::segment::Segment;
 use crate::segment::fingerprints::Fingerprint;
-use crate::segment::list::Listed;
+use crate::segment::list::{Listed, UnsyncedEpochs};
 use crate::{Disk, Log, SegmentList};
 use types::{LeaderEpoch, Offset, Timestamp};
 
@@ -129,7 +129,7 @@ impl Summary {
         (active.head.first, active.max_timestamp) = (self.fingerprints[1], self.active_max_timestamp);
         let mut list = Vec::from_iter(sealed.chain([active]));
         list[0].head.first = self.fingerprints[0];
-        SegmentList(list, Epochs::default())
+        SegmentList(list, UnsyncedEpochs::default())
     }
 
     /// Whether these are the leader epochs of the records that it describes.

@@ -35,7 +35,7 @@ pub struct Survey {
     /// The offset after the last records that compaction may have removed.
     pub(super) compacted_to: Offset,
     pub(super) epochs: Epochs,
-    /// See `Audit::known_epochs`.
+    /// From the leader epoch checkpoint, and known as far as the summary confirms that.
     pub(super) stored_epochs: KnownEpochs,
     pub(super) is_compacted: bool,
     /// The files belong to another topic, partition or history, so none of their records counts.
@@ -75,7 +75,15 @@ impl Survey {
         let confirms = |epochs: &Epochs| evidence.summary.is_some_and(|it| it.confirms(epochs));
         let (is_stored_current, stored_max) = (confirms(&stored), stored.latest().unwrap_or(LeaderEpoch::NONE));
         let audit = Audit::new(recovery, (evidence, list), &contents, None)?;
-        survey.stored_epochs = audit.known_epochs(recovery, stored);
+        let confirmed = audit.confirmed_epochs(recovery.trust, &stored).filter(|_| !evidence.is_only_replica);
+        // A truncation may have replaced the uncommitted batches, and a power loss the checkpoint that lists their new epoch. That
+        // would hardly leave the file at its listed size.
+        let has_size = |it: &Summary| audit.size(it.active) == Some(it.active_bytes.into());
+        let limit = evidence.summary.filter(has_size).map_or(required_end, |it| it.end);
+        survey.stored_epochs = match confirmed.zip(evidence.summary) {
+            Some(((all, end), it)) => KnownEpochs { all, offsets: it.first.max(it.own_epochs_from)..end.min(limit) },
+            None => KnownEpochs { all: stored, offsets: Range::default() },
+        };
         Surveyor {
             recovery,
             audit: &audit,

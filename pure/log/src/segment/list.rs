@@ -29,7 +29,7 @@ use types::{LeaderEpoch, Offset, Timestamp};
 
 const VERSION: &str = "1";
 const FIELDS: usize = 12;
-/// The kernel has long written back the file that lists the earlier ones.
+/// Bounds the size of a list. If the file has lost an earlier epoch too, the list confirms nothing.
 const UNSYNCED_EPOCHS_MAX: usize = 32;
 
 /// A digest of the batch headers in the first `bytes` of a segment. It covers the records through their CRCs, and also the base
@@ -143,10 +143,30 @@ impl Listed {
     }
 }
 
-/// The segments of a log in order, ending with the active one, and the leader epochs that began above its recovery point. Empty if
-/// they are unknown, or the log was never written.
+/// The latest leader epochs that begin at or above a log's recovery point.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct SegmentList(pub(crate) Vec<Listed>, pub(crate) Epochs);
+pub(crate) struct UnsyncedEpochs {
+    pub epochs: Epochs,
+    /// A truncation may since have replaced the batches from here on. 0 if there are no `epochs`.
+    pub high_watermark: Offset,
+}
+
+impl UnsyncedEpochs {
+    fn decode(text: &str) -> Option<UnsyncedEpochs> {
+        let field = |text: &str| i64::try_from(u64::from_str_radix(text, 16).ok()?).ok();
+        let entry = |text: &str| {
+            let (epoch, start) = text.split_once(':')?;
+            Some((LeaderEpoch(field(epoch)?.try_into().ok()?), Offset(field(start)?)))
+        };
+        let (high_watermark, entries) = text.split_once(',')?;
+        let epochs = Epochs::from_entries(entries.split(',').map(entry).collect::<Option<Vec<_>>>()?);
+        Some(UnsyncedEpochs { epochs, high_watermark: Offset(field(high_watermark)?) })
+    }
+}
+
+/// The segments of a log in order, ending with the active one. Empty if they are unknown, or the log was never written.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct SegmentList(pub(crate) Vec<Listed>, pub(crate) UnsyncedEpochs);
 
 impl SegmentList {
     /// Printable ASCII. Any leader epochs are a second word, which release 0.5 ignores in a state file.
@@ -156,8 +176,11 @@ impl SegmentList {
         for (at, field) in self.0.iter().flat_map(|listed| listed.fields().into_iter().enumerate()) {
             push_hex_field(&mut text, if at == 0 { ',' } else { ':' }, field);
         }
-        for (at, (epoch, start)) in self.1.entries().iter().enumerate() {
-            push_hex_field(&mut text, if at == 0 { ' ' } else { ',' }, epoch.0.cast_unsigned().into());
+        for (at, (epoch, start)) in self.1.epochs.entries().iter().enumerate() {
+            if at == 0 {
+                push_hex_field(&mut text, ' ', self.1.high_watermark.0.cast_unsigned());
+            }
+            push_hex_field(&mut text, ',', epoch.0.cast_unsigned().into());
             push_hex_field(&mut text, ':', start.0.cast_unsigned());
         }
         text
@@ -166,17 +189,12 @@ impl SegmentList {
     /// `None` if the text is invalid or of an unknown version.
     #[must_use]
     pub fn decode(text: &str) -> Option<SegmentList> {
-        let mut words = text.split(' ').map(|word| word.split(','));
-        let mut entries = words.next()?;
+        let mut words = text.split(' ');
+        let mut entries = words.next()?.split(',');
         entries.next().filter(|version| *version == VERSION)?;
         let list: Vec<Listed> = entries.map(Listed::decode).collect::<Option<_>>()?;
-        let epoch = |text: &str| {
-            let mut fields = text.splitn(2, ':').map(|field| u64::from_str_radix(field, 16).ok());
-            Some((LeaderEpoch(fields.next()??.try_into().ok()?), Offset(fields.next()??.try_into().ok()?)))
-        };
-        let epochs: Vec<_> = words.next().into_iter().flatten().map(epoch).collect::<Option<_>>()?;
-        let is_sorted = list.is_sorted_by(|it, next| it.base < it.end && it.end == next.base);
-        is_sorted.then(|| SegmentList(list, Epochs::from_entries(epochs)))
+        let unsynced = words.next().map_or(Some(UnsyncedEpochs::default()), UnsyncedEpochs::decode)?;
+        list.is_sorted_by(|it, next| it.base < it.end && it.end == next.base).then_some(SegmentList(list, unsynced))
     }
 
     /// See [`Log::damaged_offsets`].
@@ -223,8 +241,10 @@ impl<D: Disk> Log<D> {
     pub fn segment_list(&self) -> SegmentList {
         let count = if self.end == Offset::ZERO { 0 } else { self.segments.len() };
         let recent = &self.epochs.entries()[self.epochs.entries().len().saturating_sub(UNSYNCED_EPOCHS_MAX)..];
-        let unsynced = recent.iter().copied().filter(|(_, start)| (self.synced_offset()..self.end).contains(start));
-        SegmentList((0..count).map(|at| self.listed(at)).collect(), Epochs::from_entries(unsynced))
+        let unsynced = self.synced_offset()..self.end;
+        let epochs = Epochs::from_entries(recent.iter().copied().filter(|(_, start)| unsynced.contains(start)));
+        let high_watermark = epochs.latest().map_or(Offset::ZERO, |_| self.high_watermark);
+        SegmentList((0..count).map(|at| self.listed(at)).collect(), UnsyncedEpochs { epochs, high_watermark })
     }
 
     /// As `segment_list`, for a log that has failed. The next recovery inspects the segment that `error` names.
@@ -285,7 +305,8 @@ mod tests {
         let segments = (0..3).map(entry).collect();
         let epochs = (0..rng.below(3))
             .map(|at| (LeaderEpoch(i32::MAX - 2 + i32::try_from(at).unwrap()), end.plus(at.cast_signed())));
-        SegmentList(segments, Epochs::from_entries(epochs))
+        let epochs = Epochs::from_entries(epochs);
+        SegmentList(segments, UnsyncedEpochs { high_watermark: epochs.latest().map_or(Offset::ZERO, |_| end), epochs })
     }
 
     #[test]

@@ -212,11 +212,17 @@ fn a_source_that_ends_before_the_anchor_fills_a_hole_only_with_the_damaged_batch
     assert_eq!(files(&disk)[FIRST], flipped(&epochs, &[])[FIRST]);
 }
 
-/// That of a replicated log which was never synced.
-fn committed_checkpoint(epochs: &[i32], committed: i64) -> Checkpoint {
-    let current = Checkpoint::of(&written(epochs).log, false);
-    let evidence = Evidence { is_only_replica: false, committed_offset: Some(Offset(committed)), ..current.evidence };
-    Checkpoint { evidence, ..current }
+/// That of a replicated log which was never synced, so that no record must survive a power loss.
+fn committed_checkpoint(epochs: &[i32], committed: usize) -> Checkpoint {
+    let mut writer = written(&epochs[..committed]);
+    for epoch in &epochs[committed..] {
+        let mut builder = Builder::new(Template::default());
+        builder.append(Timestamp(1000), None, None, &[]);
+        let mut batches = record::validate(builder.finish(), &Rules::default()).unwrap();
+        writer.log.append(NOW, &mut batches, LeaderEpoch(*epoch), Origin::Client).unwrap();
+    }
+    let Checkpoint { list, evidence, .. } = Checkpoint::of(&writer.log, false);
+    Checkpoint { list, evidence: Evidence { summary: evidence.summary, ..checkpoint().evidence }, ..checkpoint() }
 }
 
 /// Each state in which a power loss can leave the epoch checkpoint of a log with these `epochs`.
@@ -232,22 +238,19 @@ fn with_older_epoch_checkpoints(all: &Files, epochs: &[i32]) -> impl Iterator<It
 #[test]
 fn a_flipped_epoch_of_a_committed_batch_is_found_although_a_power_loss_has_outdated_the_epoch_checkpoint() {
     let epochs = [1, 1, 3, 4, 4, 5, 7, 7];
-    let checkpoint = committed_checkpoint(&epochs, 6);
-    for (offset, mask) in (0..6).flat_map(|offset| [1, 2, 4].map(|mask| (offset, mask))) {
+    let checkpoint = committed_checkpoint(&epochs, 7);
+    // These flips keep the epochs in order: to that of the batch before, of the next one, or to one in between.
+    for (offset, mask) in [(0, 1), (1, 2), (2, 1), (2, 2), (4, 1), (5, 1), (5, 2), (6, 1), (6, 2)] {
         let files = flipped(&epochs, &[(offset, EPOCH, mask)]);
         for (version, disk) in with_older_epoch_checkpoints(&files, &epochs).enumerate() {
             let case = format!("offset {offset}, mask {mask}, version {version}");
+            assert!(checkpoint.recover(&disk, config(), Trust::PowerLost).is_err(), "{case}");
             let Checkpoint { evidence, list, .. } = checkpoint.clone();
             let recovery = checkpoint.recovery(&disk, config(), Trust::PowerLost);
             let step = Step { recovery, evidence, fingerprints: list, action: Action::Survey };
             let survey = step.run_in(Some(LeaderEpoch(7))).unwrap().survey;
-            let first = survey.damage().next().map(|hole| hole.start);
-            assert_eq!(first, Some(Offset(offset.try_into().unwrap())), "{case}");
-            // A scrub finds the others, which change no epoch's start.
-            let (flipped, index) = (epochs[offset] ^ i32::from(mask), offset.saturating_sub(1));
-            if flipped >= epochs[index] && flipped <= epochs[offset + 1] {
-                assert!(checkpoint.recover(&disk, config(), Trust::PowerLost).is_err(), "{case}");
-            }
+            // Like any damage to unsynced records, it ends the log.
+            assert_eq!(survey.end_offset(), Offset(offset.try_into().unwrap()), "{case}");
         }
     }
 }
@@ -255,12 +258,29 @@ fn a_flipped_epoch_of_a_committed_batch_is_found_although_a_power_loss_has_outda
 #[test]
 fn a_tail_that_was_replaced_since_the_checkpoint_is_no_damage() {
     let checkpoint = committed_checkpoint(&[1, 1, 3, 3, 5, 5], 3);
-    let tails: [&[i32]; 5] = [&[3, 5, 5], &[], &[4, 4, 4, 4], &[3, 3, 3], &[6, 6, 7]];
-    for epochs in tails.map(|tail| [&[1, 1, 3], tail].concat()) {
-        // A truncation syncs the epoch checkpoint, but the list is older still.
+    let tails: [&[i32]; 6] = [&[3, 3, 5, 5], &[3], &[3, 4, 4, 4, 4], &[3, 3, 3, 3], &[3, 6, 6, 7], &[6, 6]];
+    // The last one follows an unclean election, or a power loss on all replicas.
+    for epochs in tails.map(|tail| [&[1, 1], tail].concat()) {
         for disk in with_older_epoch_checkpoints(&flipped(&epochs, &[]), &epochs) {
             let (log, _) = checkpoint.recover(&disk, config(), Trust::PowerLost).unwrap();
             assert_eq!(log.end_offset(), Offset(epochs.len().try_into().unwrap()), "{epochs:?}");
         }
     }
+}
+
+#[test]
+fn two_uncommitted_batches_do_not_confirm_their_flipped_epoch_in_a_file_of_the_listed_size() {
+    let current = Checkpoint::of(&written(&[0; 4]).log, false);
+    let evidence = Evidence { is_only_replica: false, committed_offset: Some(Offset(2)), ..current.evidence };
+    let survey = |files: &Files| {
+        let recovery = current.recovery(&disk_with(files), config(), Trust::Killed);
+        let step = Step { recovery, evidence, fingerprints: current.list.clone(), action: Action::Survey };
+        report(&step.run_in(Some(LeaderEpoch(1))).unwrap().survey)
+    };
+    let flips = [(0, VALUE, 1), (2, EPOCH, 1), (3, EPOCH, 1)];
+    assert_eq!(survey(&flipped(&[0; 4], &flips)), "end 2 in epoch 0, holes [0..1]");
+    // Another tail has replaced the listed one.
+    let mut replaced = flipped(&[0, 0, 1, 1, 1], &flips[..1]);
+    replaced.insert(EPOCH_CHECKPOINT.to_owned(), flipped(&[0], &[]).remove(EPOCH_CHECKPOINT).unwrap());
+    assert_eq!(survey(&replaced), "end 5 in epoch 1, holes [0..1]");
 }
