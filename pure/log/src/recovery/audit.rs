@@ -253,8 +253,8 @@ impl Audit {
         move |base| self.list.get(base).filter(is_binding).map(|listed| listed.digest).unwrap_or_default()
     }
 
-    /// The leader epoch checkpoint as of the summary, and the offset up to which it describes the batches. `None` unless the summary
-    /// confirms it. Where a power loss has left an older version of the `stored` file, the list has the rest.
+    /// The epochs that the summary confirms, and the offset below which the batches must match them. After a power loss, the list
+    /// completes an outdated `leader-epoch-checkpoint`, whose content is `stored`.
     pub(crate) fn confirmed_epochs(&self, trust: Trust, stored: &Epochs) -> Option<(Epochs, Offset)> {
         let summary = self.summary()?;
         if summary.confirms(stored) {
@@ -263,8 +263,10 @@ impl Audit {
         let UnsyncedEpochs { epochs, high_watermark } = &self.list.1;
         let (_, first) = epochs.entries().first().filter(|_| trust == Trust::PowerLost)?;
         let restored = Some(stored.spliced(*first, epochs)).filter(|restored| summary.confirms(restored))?;
-        // The file may also be newer than the summary, after a truncation of uncommitted records.
-        Some((restored.spliced(high_watermark.next(), stored), *high_watermark))
+        // An entry that the list lacks shows that the file is the newer of the two, after a truncation.
+        let is_newer = stored.entries().iter().any(|entry| restored.entries().binary_search(entry).is_err());
+        // A truncation since the summary may have removed any epoch that had no committed record.
+        (!is_newer).then(|| (restored.spliced(high_watermark.next(), stored), *high_watermark))
     }
 
     pub(crate) fn accepts_loss(&self) -> bool {

@@ -72,7 +72,6 @@ use cases::{Certainty, Verdict};
 use leftovers::Contents;
 use loader::Loader;
 use std::collections::BTreeSet;
-use std::ops::Range;
 use std::sync::Arc;
 use symptoms::Examination;
 use types::{LeaderEpoch, Now, Offset};
@@ -298,9 +297,9 @@ impl<D: Disk> Recovery<D> {
         Ok(())
     }
 
-    /// No checksum covers the leader epoch of a batch, and a wrong one would win elections. An epoch is written to the checkpoint before
-    /// its records, and to the list about a second after their first commit. If both may be outdated, only the next batch can
-    /// contradict the epoch, or without one the `current` epoch.
+    /// No checksum covers the leader epoch of a batch, and a wrong one would win elections. An epoch is written to
+    /// `leader-epoch-checkpoint` before its records, and to the segment list about a second after their first commit. If both may be
+    /// outdated, only the next batch can contradict the epoch, or without one the `current` epoch.
     fn find_wrong_epoch(
         &self,
         log: &mut Log<D>,
@@ -325,7 +324,7 @@ impl<D: Disk> Recovery<D> {
         }
         let own_epochs_from = audit.summary().map_or(log.end, |summary| summary.own_epochs_from);
         if let Some((known, end)) = audit.confirmed_epochs(self.trust, stored.unwrap_or(&Epochs::default()))
-            && let Some(wrong) = log.find_moved_epoch_start(&known, own_epochs_from..end)?
+            && let Some(wrong) = log.find_moved_epoch_start(&known, own_epochs_from, end)?
         {
             types::mark!("listed-epochs-contradict-a-batch", stored != Some(&known));
             return Ok(Some(wrong));
@@ -532,17 +531,19 @@ impl<D: Disk> Recovery<D> {
 }
 
 impl<D: Disk> Log<D> {
-    /// The epoch and the offset of a batch below `own.end` that contradicts `known` next to the start of an epoch. A later epoch
-    /// than all known ones proves nothing, because that batch may have replaced a lost or truncated one. Below `own`, Kafka may
-    /// have left epochs out.
+    /// The epoch and the offset of a batch below `end` that contradicts `known` next to the start of an epoch. A later epoch than
+    /// all known ones proves nothing, because that batch may have replaced a lost or truncated one. Below `own_epochs_from`,
+    /// Kafka may have left epochs out.
     fn find_moved_epoch_start(
         &mut self,
         known: &Epochs,
-        own: Range<Offset>,
+        own_epochs_from: Offset,
+        end: Offset,
     ) -> Result<Option<(LeaderEpoch, Offset)>, Error> {
-        let within = self.segments.first().map_or(self.end, |first| first.base)..own.end.min(self.end);
+        let within = self.segments.first().map_or(self.end, |first| first.base)..end.min(self.end);
         let [before, now] = [known, &self.epochs].map(|it| BTreeSet::from_iter(it.entries().iter().copied()));
-        let moved = before.difference(&now).chain(now.difference(&before).filter(|(_, start)| own.contains(start)));
+        let moved =
+            before.difference(&now).chain(now.difference(&before).filter(|(_, start)| *start >= own_epochs_from));
         for offset in moved.flat_map(|(_, start)| [start.plus(-1), *start]).filter(|offset| within.contains(offset)) {
             if let Some((_, Found { header, .. })) = self.seek(offset)?
                 && within.contains(&header.base_offset)

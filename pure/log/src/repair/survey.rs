@@ -35,7 +35,7 @@ pub struct Survey {
     /// The offset after the last records that compaction may have removed.
     pub(super) compacted_to: Offset,
     pub(super) epochs: Epochs,
-    /// From the leader epoch checkpoint, and known as far as the summary confirms that.
+    /// From `leader-epoch-checkpoint` and the segment list, and known as far as the summary confirms them.
     pub(super) stored_epochs: KnownEpochs,
     pub(super) is_compacted: bool,
     /// The files belong to another topic, partition or history, so none of their records counts.
@@ -76,8 +76,9 @@ impl Survey {
         let (is_stored_current, stored_max) = (confirms(&stored), stored.latest().unwrap_or(LeaderEpoch::NONE));
         let audit = Audit::new(recovery, (evidence, list), &contents, None)?;
         let confirmed = audit.confirmed_epochs(recovery.trust, &stored).filter(|_| !evidence.is_only_replica);
-        // A truncation may have replaced the uncommitted batches, and a power loss the checkpoint that lists their new epoch. That
-        // would hardly leave the file at its listed size.
+        // A truncation may have replaced the uncommitted batches, and a power loss may have undone the entry of their epoch. If the
+        // segment still has its listed size, another epoch counts as damage all the same. A mistake costs only unsynced batches
+        // of a log that is damaged anyway (F1).
         let has_size = |it: &Summary| audit.size(it.active) == Some(it.active_bytes.into());
         let limit = evidence.summary.filter(has_size).map_or(required_end, |it| it.end);
         survey.stored_epochs = match confirmed.zip(evidence.summary) {

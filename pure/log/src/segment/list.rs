@@ -16,7 +16,7 @@
 //! | `is_suspect` | Such a segment is read completely at each start, so a restored file is noticed |
 //!
 //! The list also repeats the leader epochs that `leader-epoch-checkpoint` may lose in a power loss. Kafka fsyncs that file for each
-//! new epoch of each partition; here one checkpoint makes them durable for the whole log directory.
+//! new epoch of each partition; here one write of `.vltava_state` makes them durable for the whole log directory.
 
 use super::Segment;
 use super::fingerprints::{Fingerprint, Head};
@@ -29,7 +29,7 @@ use types::{LeaderEpoch, Offset, Timestamp};
 
 const VERSION: &str = "1";
 const FIELDS: usize = 12;
-/// Bounds the size of a list. If the file has lost an earlier epoch too, the list confirms nothing.
+/// Bounds the size of a list. If `leader-epoch-checkpoint` also lacks an older epoch, recovery cannot use the listed ones.
 const UNSYNCED_EPOCHS_MAX: usize = 32;
 
 /// A digest of the batch headers in the first `bytes` of a segment. It covers the records through their CRCs, and also the base

@@ -212,7 +212,7 @@ fn a_source_that_ends_before_the_anchor_fills_a_hole_only_with_the_damaged_batch
     assert_eq!(files(&disk)[FIRST], flipped(&epochs, &[])[FIRST]);
 }
 
-/// That of a replicated log which was never synced, so that no record must survive a power loss.
+/// The checkpoint of a replicated log that was never synced, so that no record must survive a power loss.
 fn committed_checkpoint(epochs: &[i32], committed: usize) -> Checkpoint {
     let mut writer = written(&epochs[..committed]);
     for epoch in &epochs[committed..] {
@@ -283,4 +283,18 @@ fn two_uncommitted_batches_do_not_confirm_their_flipped_epoch_in_a_file_of_the_l
     let mut replaced = flipped(&[0, 0, 1, 1, 1], &flips[..1]);
     replaced.insert(EPOCH_CHECKPOINT.to_owned(), flipped(&[0], &[]).remove(EPOCH_CHECKPOINT).unwrap());
     assert_eq!(survey(&replaced), "end 5 in epoch 1, holes [0..1]");
+}
+
+#[test]
+fn an_epoch_checkpoint_that_is_newer_than_the_list_prevails() {
+    let checkpoint = committed_checkpoint(&[1, 1, 3, 3, 5, 5], 3);
+    let histories: [&[i32]; 3] = [&[1, 1, 3, 6], &[1, 1, 3, 3, 6], &[1, 1, 6, 6, 7]];
+    for epochs in histories {
+        let (disk, end) = (disk_with(&flipped(epochs, &[])), Offset(epochs.len().try_into().unwrap()));
+        let Checkpoint { evidence, list, .. } = checkpoint.clone();
+        let recovery = checkpoint.recovery(&disk, config(), Trust::PowerLost);
+        let step = Step { recovery, evidence, fingerprints: list, action: Action::Survey };
+        assert_eq!(step.run_in(Some(LeaderEpoch(7))).unwrap().survey.end_offset(), end, "{epochs:?}");
+        assert_eq!(checkpoint.recover(&disk, config(), Trust::PowerLost).unwrap().0.end_offset(), end, "{epochs:?}");
+    }
 }
