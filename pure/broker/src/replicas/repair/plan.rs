@@ -218,7 +218,10 @@ impl Plan {
         }
         types::mark!("patch-clears-neighbors", self.is_resurveyed && !survey.has_findings());
         let is_filled = survey.hole_after(Offset::ZERO).is_none() && !survey.has_unlocated_damage();
-        let is_whole = (survey.has_findings() || self.is_resurveyed) && is_filled && self.attempts < 2;
+        // After two repairs that did not help, a new copy is safer. Without a leader to copy, only the last attempt waits for one.
+        let fills_max = if has_peers && state.leader.is_none() && !may_serve { ATTEMPTS_MAX - 1 } else { 2 };
+        let is_whole = (survey.has_findings() || self.is_resurveyed) && is_filled && self.attempts < fills_max;
+        types::mark!("third-repair-without-a-leader", is_whole && self.attempts == 2);
         // Without a comparison, it would lead again without the records that a damaged tail may have held.
         let may_end = if has_peers {
             !survey.lacks_tail() || self.round.leader == Leader::Continues
