@@ -2,16 +2,17 @@
 //! the longest log, and either the only copy of a damaged batch (F1), or all others have compacted that differently (F6).
 //!
 //! They are recognized from the disks and the list of flips alone. Such a partition gets the time for which an election waits for a
-//! repair. If one of the second kind still has no leader, the operator restores those batches. All other checks apply as before:
-//! the wait must not have lost a record.
+//! repair. It may still have no leader in the second case, and in the first unless the ISR and the ELR have two other replicas,
+//! which show that the batch was uncommitted. The operator then restores those batches. All other checks apply as before: the wait
+//! must not have lost a record.
 
 use super::damage::Flip;
 use super::flips::{Flips, batches, directory};
-use super::{Cluster, OFFSETS, RECOVERY_MS, TRANSACTIONS};
+use super::{Cluster, OFFSETS, RECOVERY_MS, TRANSACTIONS, node};
 use crate::scenario::Sim;
 use log::MemoryDisk;
 use record::Header;
-use types::Offset;
+use types::{Offset, PartitionIndex};
 
 /// How long an election waits for the repair of a damaged replica that has more records than the others.
 const REPAIR_WAIT_MS: u64 = 30_000;
@@ -63,8 +64,14 @@ impl Cluster {
         let problems = self.await_health(world, RECOVERY_MS / 2);
         assert!(problems.iter().all(is_excused), "unhealthy {RECOVERY_MS} ms after the last fault: {problems:?}");
         let problems = self.await_health(world, REPAIR_WAIT_MS);
-        blocking
-            .retain(|(flip, obstacle)| *obstacle == Obstacle::CompactedDifferently && is_leaderless(&problems, flip));
+        blocking.retain(|(flip, _)| is_leaderless(&problems, flip));
+        blocking.retain(|(flip, obstacle)| match obstacle {
+            Obstacle::OnlyCopy => {
+                other_eligible_replicas(world, flips.victim, &name(flip)).is_some_and(|count| count < 2)
+            }
+            Obstacle::CompactedDifferently => true,
+        });
+        types::mark!("only-copy-may-be-committed", blocking.iter().any(|(_, it)| *it == Obstacle::OnlyCopy));
         if blocking.is_empty() {
             return self.expect_health(world, 0);
         }
@@ -101,6 +108,14 @@ impl Cluster {
             is_compacted_away.then_some(Obstacle::CompactedDifferently).or(is_only_copy.then_some(Obstacle::OnlyCopy));
         obstacle.filter(|_| have_restarted && Some(end_of(&own)) > longest)
     }
+}
+
+/// How many replicas of the partition `name` are in its ISR or ELR, without the victim's.
+fn other_eligible_replicas(world: &Sim, victim: usize, name: &str) -> Option<usize> {
+    let images = world.processes.iter().filter_map(|it| Some(it.first_shard()?.shard().image()));
+    let (newest, (topic, index)) = (images.max_by_key(|image| image.offset)?, name.rsplit_once('-')?);
+    let partition = newest.topic_by_name(topic)?.partition(PartitionIndex(index.parse().ok()?))?;
+    Some(partition.replicas.iter().filter(|it| **it != node(victim) && partition.counts_on(**it)).count())
 }
 
 /// Whether `log` has never had this batch, or has truncated it.

@@ -170,6 +170,11 @@ impl<P: Program> Process<P> {
     pub fn ends(&self) -> u64 {
         self.run
     }
+
+    /// `None` while it is down.
+    pub fn first_shard(&self) -> Option<&P::Shard> {
+        self.shards.first().map(|room| &room.node)
+    }
 }
 
 type Frame<P> = <<P as Program>::Shard as Node>::Frame;
