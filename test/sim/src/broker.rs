@@ -49,6 +49,8 @@ pub struct BrokerShard {
     bucket: Option<Arc<FaultyBucket>>,
     /// For the mirror worker: each query with its ticket, and whether its client may alter the cluster.
     pub mirror_queries: Vec<(node::Ticket, Bytes, bool)>,
+    /// The first current metadata of this run.
+    pub first_image: Option<Arc<metadata::Image>>,
 }
 
 impl Node for BrokerShard {
@@ -85,6 +87,9 @@ impl Node for BrokerShard {
 impl BrokerShard {
     pub fn deliver(&mut self, now: Now, input: broker::Input<MemoryDisk>, out: &mut Vec<OutputOf<Self>>) {
         in_memory::handle(&mut self.shard, now, input, &mut self.outbox);
+        if self.first_image.is_none() && self.shard.follows_controller() {
+            self.first_image = Some(self.shard.image().clone());
+        }
         for output in &self.outbox.outputs {
             if let (Some(bucket), broker::Output::Log { text, .. }) = (&self.bucket, output) {
                 bucket.note_message(text);
@@ -282,6 +287,7 @@ impl Program for BrokerProgram {
                 kerberos: self.kerberos.clone(),
                 bucket: bucket.cloned(),
                 mirror_queries: Vec::new(),
+                first_image: None,
             })
             .collect())
     }

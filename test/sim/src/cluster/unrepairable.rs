@@ -1,16 +1,17 @@
 //! The cases in which the fault model lets flipped bits on one machine keep a partition without a leader. The damaged replica has
 //! the longest log, and either the only copy of a damaged batch (F1), or all others have compacted that differently (F6).
 //!
-//! They are recognized from the disks and the list of flips alone. Such a partition gets the time for which an election waits for a
-//! repair. It may still have no leader in the second case, and in the first unless the ISR and the ELR have two other replicas,
-//! which show that the batch was uncommitted. The operator then restores those batches. All other checks apply as before: the wait
-//! must not have lost a record.
+//! They are recognized from the disks, the list of flips and the metadata. Such a partition gets the time for which an election waits for a
+//! repair. With F6 it may stay without a leader. With F1 it may only if the other members of the ISR and the ELR cannot show that
+//! the batch was uncommitted. The operator then restores those batches. All other checks apply as before: the wait must not have
+//! lost a record.
 
 use super::damage::Flip;
 use super::flips::{Flips, batches, directory};
 use super::{Cluster, OFFSETS, RECOVERY_MS, TRANSACTIONS, node};
 use crate::scenario::Sim;
 use log::MemoryDisk;
+use metadata::Image;
 use record::Header;
 use types::{Offset, PartitionIndex};
 
@@ -66,9 +67,7 @@ impl Cluster {
         let problems = self.await_health(world, REPAIR_WAIT_MS);
         blocking.retain(|(flip, _)| is_leaderless(&problems, flip));
         blocking.retain(|(flip, obstacle)| match obstacle {
-            Obstacle::OnlyCopy => {
-                other_eligible_replicas(world, flips.victim, &name(flip)).is_some_and(|count| count < 2)
-            }
+            Obstacle::OnlyCopy => may_be_committed(world, flips, flip) == Some(true),
             Obstacle::CompactedDifferently => true,
         });
         types::mark!("only-copy-may-be-committed", blocking.iter().any(|(_, it)| *it == Obstacle::OnlyCopy));
@@ -88,9 +87,7 @@ impl Cluster {
         if !flip.remains() {
             return None;
         }
-        let restored = flip.disk.deep_copy(0);
-        flips.all.iter().rev().for_each(|flip| flip.undo(&restored));
-        let own = log_of(&[restored], name);
+        let own = restored_log(flips, flip);
         let at = own.iter().position(|it| it.place == (flip.path.clone(), flip.position))?;
         let others = world.processes.iter().enumerate().filter(|(process, _)| *process != flips.victim);
         let others = Vec::from_iter(others.map(|(_, it)| (log_of(&it.program.disks, name), it.ends() > 0)));
@@ -110,12 +107,31 @@ impl Cluster {
     }
 }
 
-/// How many replicas of the partition `name` are in its ISR or ELR, without the victim's.
-fn other_eligible_replicas(world: &Sim, victim: usize, name: &str) -> Option<usize> {
+/// Whether the other replicas in the ISR and the ELR may have lost the damaged batch after its commit. Two would not both have.
+/// One may have if its log ends before the batch, and the partition has had no leader since it restarted.
+fn may_be_committed(world: &Sim, flips: &Flips, flip: &Flip) -> Option<bool> {
+    let name = directory(&flip.path);
+    let (topic, index) = name.rsplit_once('-')?;
+    let state_in = |image: &Image| image.topic_by_name(topic)?.partition(PartitionIndex(index.parse().ok()?)).cloned();
     let images = world.processes.iter().filter_map(|it| Some(it.first_shard()?.shard().image()));
-    let (newest, (topic, index)) = (images.max_by_key(|image| image.offset)?, name.rsplit_once('-')?);
-    let partition = newest.topic_by_name(topic)?.partition(PartitionIndex(index.parse().ok()?))?;
-    Some(partition.replicas.iter().filter(|it| **it != node(victim) && partition.counts_on(**it)).count())
+    let state = state_in(images.max_by_key(|image| image.offset)?)?;
+    let others = world.processes.iter().enumerate().filter(|(process, _)| *process != flips.victim);
+    match Vec::from_iter(others.filter(|(process, _)| state.counts_on(node(*process))))[..] {
+        [] => Some(true),
+        [(_, only)] => {
+            let at_start = state_in(only.first_shard()?.first_image.as_ref()?)?;
+            let is_continued = continues(&restored_log(flips, flip), &log_of(&only.program.disks, name));
+            Some(is_continued && only.ends() > 0 && at_start.leader_epoch == state.leader_epoch)
+        }
+        _ => Some(false),
+    }
+}
+
+/// The damaged replica's batches without the flips.
+fn restored_log(flips: &Flips, flip: &Flip) -> Vec<Batch> {
+    let restored = flip.disk.deep_copy(0);
+    flips.all.iter().rev().for_each(|flip| flip.undo(&restored));
+    log_of(&[restored], directory(&flip.path))
 }
 
 /// Whether `log` has never had this batch, or has truncated it.
