@@ -208,6 +208,12 @@ impl<E: Engine> Owner<E> {
         self.0.last_problem.lock().unwrap_or_else(PoisonError::into_inner).problem.clone()
     }
 
+    /// As `last_problem`, after the I/O thread's current turn, which fails a call before it records why. It locks the engine.
+    pub fn problem_after_turn(&self) -> Option<String> {
+        let _held = self.0.lock();
+        self.last_problem()
+    }
+
     pub fn last_cause(&self) -> Cause {
         self.0.last_problem.lock().unwrap_or_else(PoisonError::into_inner).cause
     }
