@@ -14,6 +14,9 @@ use wire::{AlterMirrorRequest, QueryMirrorRequest, Request, Response};
 
 pub use metadata::mirror::{Action, Altered, Change};
 
+/// The error of a privileged query without the permission. It is part of the protocol, because a worker's errors have no codes.
+pub const NOT_AUTHORIZED: &str = "not authorized: this needs the Alter operation on the cluster";
+
 /// Any broker forwards it.
 #[derive(Clone, Debug)]
 pub struct Alter(pub Change);

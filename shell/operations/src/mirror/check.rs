@@ -3,9 +3,9 @@
 use super::{Finding, Patterns, Report, Spec, failure, query, worker_message};
 use crate::error::OperationError;
 use crate::session::{AdminSession, all};
-use ::mirror::requests::Query;
+use ::mirror::requests::{NOT_AUTHORIZED, Query};
 use std::time::Duration;
-use vltava_client::{Error, ErrorCode, Target};
+use vltava_client::Target;
 
 /// A failover must not wait long for a dead source.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
@@ -76,7 +76,7 @@ pub async fn check_change(
 /// Whether the source responds in time. `None` if the caller is not authorized to probe it.
 pub async fn probe_source(session: &dyn AdminSession, link: &str, spec: &Spec) -> Option<bool> {
     match session.client().call_admin(Target::Any, probe(link, spec).expecting::<Report>(), PROBE_TIMEOUT).await {
-        Err(Error::Refused(refused)) if refused.code == ErrorCode::CLUSTER_AUTHORIZATION_FAILED => None,
+        Err(error) if worker_message(&error) == Some(NOT_AUTHORIZED) => None,
         probed => Some(probed.is_ok_and(|report| report.cluster_id == spec.cluster_id)),
     }
 }
