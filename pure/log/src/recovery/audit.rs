@@ -263,7 +263,7 @@ impl Audit {
         let UnsyncedEpochs { epochs, high_watermark } = &self.list.1;
         let (_, first) = epochs.entries().first().filter(|_| trust == Trust::PowerLost)?;
         let restored = Some(stored.spliced(*first, epochs)).filter(|restored| summary.confirms(restored))?;
-        // An entry that the list lacks shows that the file is the newer of the two, after a truncation.
+        // A truncation fsyncs the file, so an entry that the list lacks was added after the summary.
         let is_newer = stored.entries().iter().any(|entry| restored.entries().binary_search(entry).is_err());
         // A truncation since the summary may have removed any epoch that had no committed record.
         (!is_newer).then(|| (restored.spliced(high_watermark.next(), stored), *high_watermark))

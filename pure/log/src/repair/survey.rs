@@ -77,8 +77,8 @@ impl Survey {
         let audit = Audit::new(recovery, (evidence, list), &contents, None)?;
         let confirmed = audit.confirmed_epochs(recovery.trust, &stored).filter(|_| !evidence.is_only_replica);
         // A truncation may have replaced the uncommitted batches, and a power loss may have undone the entry of their epoch. If the
-        // segment still has its listed size, another epoch counts as damage all the same. A mistake costs only unsynced batches
-        // of a log that is damaged anyway (F1).
+        // segment still has its listed size, a batch with an unexpected epoch counts as damaged. A false positive loses only
+        // unsynced batches of a log that is damaged anyway (F1).
         let has_size = |it: &Summary| audit.size(it.active) == Some(it.active_bytes.into());
         let limit = evidence.summary.filter(has_size).map_or(required_end, |it| it.end);
         survey.stored_epochs = match confirmed.zip(evidence.summary) {

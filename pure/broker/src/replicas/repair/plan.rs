@@ -218,7 +218,7 @@ impl Plan {
         }
         types::mark!("patch-clears-neighbors", self.is_resurveyed && !survey.has_findings());
         let is_filled = survey.hole_after(Offset::ZERO).is_none() && !survey.has_unlocated_damage();
-        // After two repairs that did not help, a new copy is safer. Without a leader to copy, only the last attempt waits for one.
+        // After two failed repairs, copying the leader is safer. Without a leader, it tries a third and keeps the last attempt for a copy.
         let fills_max = if has_peers && state.leader.is_none() && !may_serve { ATTEMPTS_MAX - 1 } else { 2 };
         let is_whole = (survey.has_findings() || self.is_resurveyed) && is_filled && self.attempts < fills_max;
         types::mark!("third-repair-without-a-leader", is_whole && self.attempts == 2);
@@ -242,6 +242,9 @@ impl Plan {
         }
         let Some(leader) = state.leader else {
             return Next::Wait(match survey.has_findings() || survey.is_foreign() {
+                true if is_filled && self.attempts >= fills_max => {
+                    "repairs have not helped, so it waits for a leader to copy"
+                }
                 true => "no running replica has an intact copy",
                 false => "its batches are intact but differ from its checkpoint, which no other replica can confirm",
             });
