@@ -119,10 +119,11 @@ impl World {
         self.nodes[node] = self.serve(node, &self.file(&format!("{node}.properties")));
     }
 
-    /// Stops a node of `of_files`, and starts it with another configuration.
+    /// Stops a node of `of_files`, and starts it with another configuration. The test's timeout begins again.
     pub fn restart(&mut self, node: usize, file: &str) {
         self.stop_node(node);
         self.nodes[node] = self.serve(node, file);
+        self.started = Instant::now();
     }
 
     /// A fixture whose address has no listener.
