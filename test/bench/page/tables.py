@@ -75,7 +75,8 @@ def headlines(saved: Saved) -> str:
 
 
 def kafka(saved: Saved) -> str:
-    versions = {version for scenario in saved.values() if (version := scenario["conditions"]["kafka"])}
+    compared = [it for it in saved.values() if any("Kafka" in systems for systems in it["samples"].values())]
+    versions = {version for scenario in compared if (version := scenario["conditions"]["kafka"])}
     return f"Apache Kafka {' and '.join(sorted(versions))}".strip()
 
 
