@@ -208,12 +208,6 @@ impl<E: Engine> Owner<E> {
         self.0.last_problem.lock().unwrap_or_else(PoisonError::into_inner).problem.clone()
     }
 
-    /// As `last_problem`, after the I/O thread's current turn, which fails a call before it records why. It locks the engine.
-    pub fn problem_after_turn(&self) -> Option<String> {
-        let _held = self.0.lock();
-        self.last_problem()
-    }
-
     pub fn last_cause(&self) -> Cause {
         self.0.last_problem.lock().unwrap_or_else(PoisonError::into_inner).cause
     }
@@ -362,10 +356,10 @@ impl<E: Engine> Driver<E> {
         for (id, event) in std::mem::take(&mut self.events) {
             self.handle_socket_event(&mut held.engine, now, id, event);
         }
+        // A caller that `settle` fails reads at once why its connection was closed.
+        self.transmit_all(&mut held.engine);
         held.engine.settle(now, &mut self.completions);
-        while let Some(transmit) = held.engine.poll_transmit() {
-            self.transmit(&mut held.engine, transmit);
-        }
+        self.transmit_all(&mut held.engine);
         let wake = [held.engine.next_wake(), held.engine.settle_at(), self.deadline].into_iter().flatten().min();
         // Never beyond the timer's range, and never in the past, so that other tasks can run.
         held.armed = wake.unwrap_or(Instant(u64::MAX)).min(now.at.plus_ms(3_600_000));
@@ -398,6 +392,12 @@ impl<E: Engine> Driver<E> {
         engine.on_problem(&problem, cause);
         let problem = Some(problem);
         *self.inner.last_problem.lock().unwrap_or_else(PoisonError::into_inner) = LastProblem { problem, cause };
+    }
+
+    fn transmit_all(&mut self, engine: &mut E) {
+        while let Some(transmit) = engine.poll_transmit() {
+            self.transmit(engine, transmit);
+        }
     }
 
     fn transmit(&mut self, engine: &mut E, transmit: Transmit) {

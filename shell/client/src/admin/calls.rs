@@ -138,7 +138,7 @@ impl Client {
             state.open.insert(task, reply);
         })?;
         let result = receiver.await.map_err(|_| Error::Closed)?;
-        result.map_err(|failure| Error::of_failure(failure, self.shared.problem_after_turn()))
+        result.map_err(|failure| Error::of_failure(failure, self.shared.last_problem()))
     }
 
     /// The deadline of a call that starts now.
