@@ -24,6 +24,7 @@ mod outage;
 mod overlaps;
 #[cfg(test)]
 mod racks;
+mod replica_dump;
 mod restore;
 mod restored_groups;
 mod rolling;
@@ -707,7 +708,7 @@ impl Cluster {
     /// `left_ms` is what remains of `RECOVERY_MS`.
     fn expect_health(&self, world: &mut Sim, left_ms: u64) {
         let problems = self.await_health(world, left_ms);
-        assert!(problems.is_empty(), "unhealthy {RECOVERY_MS} ms after the last fault: {problems:?}");
+        replica_dump::expect_none(world, &problems);
     }
 
     /// Returns the problems that remain after `limit_ms`.

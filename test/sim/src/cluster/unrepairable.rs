@@ -8,12 +8,12 @@
 
 use super::damage::Flip;
 use super::flips::{Flips, batches, directory};
+use super::replica_dump::{expect_none, newest_state, state_in};
 use super::{Cluster, OFFSETS, RECOVERY_MS, TRANSACTIONS, node};
 use crate::scenario::Sim;
 use log::MemoryDisk;
-use metadata::Image;
 use record::Header;
-use types::{Offset, PartitionIndex};
+use types::Offset;
 
 /// How long an election waits for the repair of a damaged replica that has more records than the others.
 const REPAIR_WAIT_MS: u64 = 30_000;
@@ -62,8 +62,9 @@ impl Cluster {
             !problem.contains(" has leader ")
                 || blocking.iter().any(|(flip, _)| problem.contains(&format!(" {} ", name(flip))))
         };
-        let problems = self.await_health(world, RECOVERY_MS / 2);
-        assert!(problems.iter().all(is_excused), "unhealthy {RECOVERY_MS} ms after the last fault: {problems:?}");
+        let mut problems = self.await_health(world, RECOVERY_MS / 2);
+        problems.retain(|problem| !is_excused(problem));
+        expect_none(world, &problems);
         let problems = self.await_health(world, REPAIR_WAIT_MS);
         blocking.retain(|(flip, _)| is_leaderless(&problems, flip));
         blocking.retain(|(flip, obstacle)| match obstacle {
@@ -111,15 +112,12 @@ impl Cluster {
 /// One may have if its log ends before the batch, and the partition has had no leader since it restarted.
 fn may_be_committed(world: &Sim, flips: &Flips, flip: &Flip) -> Option<bool> {
     let name = directory(&flip.path);
-    let (topic, index) = name.rsplit_once('-')?;
-    let state_in = |image: &Image| image.topic_by_name(topic)?.partition(PartitionIndex(index.parse().ok()?)).cloned();
-    let images = world.processes.iter().filter_map(|it| Some(it.first_shard()?.shard().image()));
-    let state = state_in(images.max_by_key(|image| image.offset)?)?;
+    let state = newest_state(world, name)?;
     let others = world.processes.iter().enumerate().filter(|(process, _)| *process != flips.victim);
     match Vec::from_iter(others.filter(|(process, _)| state.counts_on(node(*process))))[..] {
         [] => Some(true),
         [(_, only)] => {
-            let at_start = state_in(only.first_shard()?.first_image.as_ref()?)?;
+            let at_start = state_in(only.first_shard()?.first_image.as_ref()?, name)?;
             let is_continued = continues(&restored_log(flips, flip), &log_of(&only.program.disks, name));
             Some(is_continued && only.ends() > 0 && at_start.leader_epoch == state.leader_epoch)
         }

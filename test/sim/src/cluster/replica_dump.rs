@@ -1,0 +1,62 @@
+//! Prints the metadata and the files of the partitions that keep a cluster unhealthy, for `--log` and `--trace`.
+
+use super::RECOVERY_MS;
+use super::flips::{batches, directory};
+use crate::scenario::Sim;
+use log::MemoryDisk;
+use metadata::{Image, Partition};
+use std::collections::BTreeSet;
+use types::PartitionIndex;
+
+/// Fails the seed if a problem remains at the end of the time for recovery.
+pub(super) fn expect_none(world: &Sim, problems: &[String]) {
+    print(world, problems);
+    assert!(problems.is_empty(), "unhealthy {RECOVERY_MS} ms after the last fault: {problems:?}");
+}
+
+/// `problems` name partitions as their directories are named.
+fn print(world: &Sim, problems: &[String]) {
+    let say = |line: String| world.trace.say(world.now().at, format_args!("{line}"));
+    for name in BTreeSet::from_iter(problems.iter().flat_map(|problem| problem.split(' '))) {
+        let Some(state) = newest_state(world, name) else { continue };
+        say(format!("{name} is {state:?}"));
+        for (at, process) in world.processes.iter().enumerate() {
+            let files = process.program.disks.iter().flat_map(MemoryDisk::files);
+            for (path, text) in files.filter_map(|(path, bytes)| Some((path.clone(), describe(name, &path, &bytes)?))) {
+                say(format!("process {at} has {path}: {text}"));
+            }
+        }
+    }
+}
+
+/// The state of the partition with the directory `name`, in the newest metadata of any running node.
+pub(super) fn newest_state(world: &Sim, name: &str) -> Option<Partition> {
+    let images = world.processes.iter().filter_map(|it| Some(it.first_shard()?.shard().image()));
+    state_in(images.max_by_key(|image| image.offset)?, name)
+}
+
+pub(super) fn state_in(image: &Image, name: &str) -> Option<Partition> {
+    let (topic, index) = name.rsplit_once('-')?;
+    image.topic_by_name(topic)?.partition(PartitionIndex(index.parse().ok()?)).cloned()
+}
+
+/// What a file says about the partition `name`. A batch is `position:offsets@epoch`, with `!` if its checksum does not match.
+fn describe(name: &str, path: &str, bytes: &[u8]) -> Option<String> {
+    let text = String::from_utf8_lossy(bytes);
+    if directory(path) != name {
+        let (topic, index) = name.rsplit_once('-')?;
+        let is_checkpoint = directory(path).is_empty() && path.ends_with("-checkpoint");
+        let offset = text.lines().find_map(|line| line.strip_prefix(&format!("{topic} {index} ")));
+        return offset.filter(|_| is_checkpoint).map(str::to_owned);
+    }
+    if !path.ends_with(".log") {
+        return path.ends_with("-checkpoint").then(|| Vec::from_iter(text.lines().skip(2)).join(", "));
+    }
+    let (mut text, mut position) = (String::new(), 0);
+    for (header, batch) in batches(bytes) {
+        let (offsets, flaw) = (header.base_offset.0..header.next_offset().0, !record::crc_matches(batch));
+        text += &format!("{position}:{offsets:?}@{}{} ", header.leader_epoch, if flaw { "!" } else { "" });
+        position += batch.len();
+    }
+    Some(format!("{text}and {} other bytes", bytes.len() - position))
+}
