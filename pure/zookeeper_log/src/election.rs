@@ -35,8 +35,9 @@ impl ZooKeeperLog {
                 types::mark!("deposed-controller-yields", self.writer.is_some() && !self.election.yields);
                 // A controller that was deposed may reach only ZooKeeper. Elected again, it would fence all other brokers.
                 self.election.yields |= self.writer.is_some();
+                types::mark!("unfit-node-yields", self.election.is_unfit && !self.election.yields);
                 self.resign(None);
-                match self.election.yields {
+                match self.election.yields || self.election.is_unfit {
                     _ if self.has_ended || self.continuity.gap.is_some() => {}
                     true => self.send_later(Purpose::Epoch, RETRY_MS),
                     false => self.send(Purpose::Epoch),
@@ -180,6 +181,11 @@ impl ZooKeeperLog {
         self.election.yields = true;
         self.send(Purpose::Clear(epoch));
         true
+    }
+
+    /// Makes this node let the others go first in elections, or ends that.
+    pub fn set_unfit(&mut self, is_unfit: bool) {
+        self.election.is_unfit = is_unfit;
     }
 
     /// Resigns if necessary, and reports `other` as the controller.

@@ -161,6 +161,8 @@ pub(crate) struct Election {
     pub deposed: Option<LeaderEpoch>,
     /// The other nodes go first in the next election.
     pub yields: bool,
+    /// They go first in every election, because this node would hand the role over.
+    pub is_unfit: bool,
     /// The latest epoch of the KRaft quorum that had the metadata before. Not every epoch has a record in the log.
     pub epoch_floor: LeaderEpoch,
     /// Whether `MARK` exists. Brokers of an older release did not create it.

@@ -80,6 +80,18 @@ fn a_reported_gap_prevents_an_election_even_after_the_reporter_stops() {
     assert!(log.data_loss().is_some() && log.writer.is_none() && !nodes.contains_key("/controller"));
 }
 
+#[test]
+fn an_unfit_node_runs_for_election_only_after_a_delay() {
+    let (mut log, mut nodes) = start();
+    log.set_unfit(true);
+    settle(&mut log, &mut nodes);
+    assert!(!nodes.contains_key("/controller"));
+    let at = log.next_wake().expect("it runs later");
+    log.handle(Now { at, ..Now::default() }, Input::Wake);
+    settle(&mut log, &mut nodes);
+    assert!(nodes.contains_key("/controller"));
+}
+
 /// Far more znodes than are read or written at once.
 #[test]
 fn a_large_topic_is_mirrored_and_deleted_completely() {

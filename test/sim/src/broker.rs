@@ -91,8 +91,10 @@ impl BrokerShard {
             self.first_image = Some(self.shard.image().clone());
         }
         for output in &self.outbox.outputs {
-            if let (Some(bucket), broker::Output::Log { text, .. }) = (&self.bucket, output) {
-                bucket.note_message(text);
+            if let broker::Output::Log { text, .. } = output {
+                let is_false = text.contains(" is unreachable") && text.ends_with("the connection is no longer needed");
+                assert!(!is_false, "a node blames another for a connection that it has closed itself: {text}");
+                self.bucket.iter().for_each(|bucket| bucket.note_message(text));
             }
             if let broker::Output::QueryMirror { ticket, query, may_alter } = output {
                 self.mirror_queries.push((*ticket, query.clone(), *may_alter));

@@ -118,7 +118,7 @@ impl Membership {
             Rpc { to: &at, channel: RpcChannel::Probe, version: 0, request: &request, timeout_ms: PROBE_TIMEOUT_MS };
         self.send_rpc(context, &rpc, move |membership, context, result| {
             if result.is_ok() {
-                membership.events.push_back(Event::HangUp { channel: RpcChannel::Probe, to });
+                membership.events.push_back(Event::Probed);
             } else if context.has_just_resumed() && retries > 0 {
                 return membership.probe(context, to, retries - 1, then);
             }
@@ -126,7 +126,7 @@ impl Membership {
         });
     }
 
-    fn zookeeper_log(&mut self) -> Option<&mut zookeeper_log::ZooKeeperLog> {
+    pub(super) fn zookeeper_log(&mut self) -> Option<&mut zookeeper_log::ZooKeeperLog> {
         self.controller_host.as_mut().filter(|host| host.store.is_zookeeper())?.store.zookeeper_log()
     }
 

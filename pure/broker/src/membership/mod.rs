@@ -26,7 +26,7 @@ pub(crate) mod zookeeper_mirror;
 
 use crate::context::{Context, Deadline};
 use crate::interface::operation::ControllerOp;
-use crate::interface::rpc::{Address, EncodedRpc, Rpc, RpcChannel, RpcError, RpcResult, decode_result};
+use crate::interface::rpc::{Address, EncodedRpc, Rpc, RpcError, RpcResult, decode_result};
 use crate::interface::{ActiveController, Level};
 use crate::membership::broker_lifecycle::Lifecycle;
 use crate::membership::controller::{Active, ControllerHost};
@@ -87,8 +87,8 @@ pub(crate) enum Event {
     Decide(ControllerOp),
     /// Send a request to another node.
     SendRpc { encoded: EncodedRpc, then: RpcCallback },
-    /// This connection to another node is not needed any longer.
-    HangUp { channel: RpcChannel, to: Address },
+    /// A probe has ended. Its connection is closed, unless another probe waits on it and would take that for a failure.
+    Probed,
     /// This must be stored in the metadata directory. `note_stored_joining` confirms it.
     Joining(crate::log_dir::Joining),
     /// The controlled shutdown is over, and the broker may stop.

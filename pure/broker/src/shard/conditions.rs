@@ -53,6 +53,7 @@ impl Shard {
         if context.me == ShardId(0) {
             self.probe_listeners();
             self.take_findings(findings);
+            self.membership.review_candidacy(&self.context);
             self.supervise();
         } else if findings != Findings::default() {
             context.send_to_shard(ShardId(0), Message::Findings(Box::new(findings)));

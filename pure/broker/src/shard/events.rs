@@ -115,10 +115,7 @@ impl Shard {
                         Box::new(|shard: &mut Shard, result| then(&mut shard.membership, &mut shard.context, result));
                     self.peers.send_rpc(&mut self.context, encoded, then);
                 }
-                membership::Event::HangUp { channel, to } => {
-                    let completions = self.peers.hang_up(&mut self.context, channel, &to);
-                    self.complete_rpcs(completions);
-                }
+                membership::Event::Probed => self.peers.close_idle(&mut self.context, RpcChannel::Probe),
                 membership::Event::Joining(joining) => self.checkpoints.set_joining(joining),
                 membership::Event::Leave => self.leave(),
             }

@@ -41,6 +41,16 @@ impl Membership {
         has_resigned
     }
 
+    /// With ZooKeeper, the fastest candidate wins. Two nodes that are degraded or in maintenance would pass the role back and forth,
+    /// and no demotion would ever end. So they let a sound node go first, unless the only one is the controller that is replaced.
+    pub(crate) fn review_candidacy(&mut self, context: &Context) {
+        let (image, controller) = (&context.image, self.controller());
+        let Some(zookeeper_log) = self.zookeeper_log() else { return };
+        let is_successor = |it: &Broker| Some(it.id) != controller && image.condition(it.id) == Condition::Sound;
+        let is_unfit = matches!(image.condition(context.node.id), Condition::Degraded(_) | Condition::Maintenance(_));
+        zookeeper_log.set_unfit(is_unfit && image.brokers().any(is_successor));
+    }
+
     /// Whether this controller reaches ZooKeeper, but has missed the heartbeats of all other brokers, and of several. More likely
     /// it is cut off than they all are, and it would make itself the only in-sync replica everywhere. If they are dead, it is
     /// elected again and fences them.
