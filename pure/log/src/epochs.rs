@@ -149,6 +149,19 @@ impl Epochs {
         epochs
     }
 
+    /// The entries that `other` lacks.
+    pub(crate) fn without(&self, other: &Epochs) -> impl Iterator<Item = (LeaderEpoch, Offset)> {
+        self.entries.iter().copied().filter(|entry| other.entries.binary_search(entry).is_err())
+    }
+
+    /// With the epochs of batches that fill a hole among those that these epochs were taken from.
+    pub(crate) fn including(&self, batches: &[Header]) -> Epochs {
+        let mut entries = Vec::from_iter(batches.iter().map(|it| (it.leader_epoch, it.base_offset)));
+        entries.extend(&self.entries);
+        entries.sort_by_key(|(_, start)| *start);
+        Epochs::from_entries(entries)
+    }
+
     /// These epochs below `offset`, and the `later` ones from there on.
     pub(crate) fn spliced(&self, offset: Offset, later: &Epochs) -> Epochs {
         let earlier = self.entries.iter().filter(|(_, start)| *start < offset);

@@ -264,7 +264,7 @@ impl Audit {
         let (_, first) = epochs.entries().first().filter(|_| trust == Trust::PowerLost)?;
         let restored = Some(stored.spliced(*first, epochs)).filter(|restored| summary.confirms(restored))?;
         // A truncation fsyncs the file, so an entry that the list lacks was added after the summary.
-        let is_newer = stored.entries().iter().any(|entry| restored.entries().binary_search(entry).is_err());
+        let is_newer = stored.without(&restored).next().is_some();
         // A truncation since the summary may have removed any epoch that had no committed record.
         (!is_newer).then(|| (restored.spliced(high_watermark.next(), stored), *high_watermark))
     }

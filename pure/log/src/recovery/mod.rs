@@ -299,7 +299,7 @@ impl<D: Disk> Recovery<D> {
 
     /// No checksum covers the leader epoch of a batch, and a wrong one would win elections. An epoch is written to
     /// `leader-epoch-checkpoint` before its records, and to the segment list about a second after their first commit. If both may be
-    /// outdated, only the next batch can contradict the epoch, or without one the `current` epoch.
+    /// outdated, only the next batch and the partition's `current` epoch can contradict it.
     fn find_wrong_epoch(
         &self,
         log: &mut Log<D>,
@@ -307,8 +307,7 @@ impl<D: Disk> Recovery<D> {
         stored: Option<&Epochs>,
         current: Option<LeaderEpoch>,
     ) -> Result<Option<(LeaderEpoch, Offset)>, Error> {
-        let is_new = |entry: &(LeaderEpoch, Offset)| stored.is_none_or(|it| it.entries().binary_search(entry).is_err());
-        let mut new = Vec::from_iter(log.epochs.entries().iter().copied().filter(is_new));
+        let mut new = Vec::from_iter(log.epochs.without(stored.unwrap_or(&Epochs::default())));
         if !audit.is_repairable() {
             // Only what is certain counts, because no repair follows.
             let known = stored.zip(audit.summary()).filter(|(stored, summary)| summary.confirms(stored));
@@ -333,7 +332,7 @@ impl<D: Disk> Recovery<D> {
         for (epoch, start) in new.into_iter().filter(|(_, start)| summary.is_none_or(|it| it.end <= *start)) {
             let Some((_, first)) = log.seek(start)? else { continue };
             let next = log.seek(first.header.next_offset())?.map(|(_, next)| next.header.leader_epoch);
-            if next.or(current).is_some_and(|later| later < epoch) {
+            if [next, current].into_iter().flatten().any(|later| later < epoch) {
                 return Ok(Some((epoch, start)));
             }
         }
@@ -541,10 +540,9 @@ impl<D: Disk> Log<D> {
         end: Offset,
     ) -> Result<Option<(LeaderEpoch, Offset)>, Error> {
         let within = self.segments.first().map_or(self.end, |first| first.base)..end.min(self.end);
-        let [before, now] = [known, &self.epochs].map(|it| BTreeSet::from_iter(it.entries().iter().copied()));
-        let moved =
-            before.difference(&now).chain(now.difference(&before).filter(|(_, start)| *start >= own_epochs_from));
-        for offset in moved.flat_map(|(_, start)| [start.plus(-1), *start]).filter(|offset| within.contains(offset)) {
+        let added = self.epochs.without(known).filter(|(_, start)| *start >= own_epochs_from);
+        let moved = Vec::from_iter(known.without(&self.epochs).chain(added).flat_map(|(_, at)| [at.plus(-1), at]));
+        for offset in moved.into_iter().filter(|offset| within.contains(offset)) {
             if let Some((_, Found { header, .. })) = self.seek(offset)?
                 && within.contains(&header.base_offset)
                 && Some(header.leader_epoch) <= known.latest()

@@ -43,11 +43,12 @@ pub(super) fn patch<D: Disk>(
     let hole = &mut survey.holes[at.expect("a patch belongs to a hole of this survey")];
     let mut rewriter = Rewriter::new(recovery, Span::From(patch.from), Reason::Repair, notes)?;
     let epochs = &mut survey.stored_epochs.all;
-    let headers = Batches::new(&patch.records).flatten().map(|(header, _)| header);
-    if headers.filter(|header| epochs.correct(header)).count() > 0 {
+    let headers = Vec::from_iter(Batches::new(&patch.records).flatten().map(|(header, _)| header));
+    if headers.iter().filter(|header| epochs.correct(header)).count() > 0 {
         recovery.disk.write_small(&rewriter.log.path_of(names::LEADER_EPOCH_CHECKPOINT), &epochs.encode(), true)?;
     }
     rewriter.fill(hole, patch)?;
+    survey.epochs = survey.epochs.including(&headers);
     rewriter.notes.push(format!("replaced offsets {} to {} with an intact copy", patch.first, patch.to.plus(-1)));
     rewriter.log.limit_quarantine();
     survey.holes.retain(|hole| !hole.offsets.is_empty() || !hole.bytes.is_empty());

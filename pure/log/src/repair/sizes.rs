@@ -5,6 +5,7 @@
 
 use super::Survey;
 use super::hole::Hole;
+use crate::SegmentList;
 use crate::recovery::audit::Audit;
 use types::Offset;
 
@@ -46,6 +47,20 @@ impl Survey {
         }
         self.has_unlocated_damage |=
             UNLOCATED_DAMAGE.iter().any(|(sign, needs)| self.has(*needs, audit) && self.shows(*sign, audit));
+        if !audit.evidence.is_final && !self.has(Needs::ListOfFailure, audit) {
+            self.outdated_sizes = changed_sizes(audit).collect();
+        }
+    }
+
+    /// The list for the recovery that follows the repair. It counts as one of a failure, so it must not keep the sizes that had
+    /// changed before a crash: another survey would take them for damage.
+    #[must_use]
+    pub fn repaired_list(&self, list: SegmentList) -> SegmentList {
+        types::mark!("repair-after-outdated-list", !self.outdated_sizes.is_empty());
+        let mut list = list.repaired();
+        let outdated = list.0.iter_mut().filter(|it| self.outdated_sizes.binary_search(&it.base).is_ok());
+        outdated.for_each(|listed| listed.bytes = None);
+        list
     }
 
     fn has(&self, needs: Needs, audit: &Audit) -> bool {
@@ -66,7 +81,7 @@ impl Survey {
             Sign::Resized => {
                 let ends_early = self.tail.is_some() || audit.summary().is_some_and(|summary| self.end < summary.end);
                 let is_explained = ends_early || self.holes.iter().any(|hole| hole.is_at_end);
-                !is_explained && (audit.resized().next().is_some() || audit.has_active_shrunk())
+                !is_explained && changed_sizes(audit).next().is_some()
             }
         }
     }
@@ -83,4 +98,10 @@ impl Survey {
             && self.holes.iter().all(|hole| hole.segment != base || !hole.is_at_end)
             && self.tail.as_ref().is_none_or(|tail| tail.segment > base)
     }
+}
+
+/// The base offsets of the segments whose listed size has changed, other than by appends.
+fn changed_sizes(audit: &Audit) -> impl Iterator<Item = Offset> {
+    let shrunk = audit.list.0.last().filter(|_| audit.has_active_shrunk());
+    audit.resized().chain(shrunk).filter(|it| it.bytes.is_some()).map(|it| it.base)
 }

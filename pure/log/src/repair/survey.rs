@@ -43,6 +43,8 @@ pub struct Survey {
     /// They may be an older copy, whose last records were never committed.
     may_be_stale: bool,
     pub(super) has_unlocated_damage: bool,
+    /// The segments that had changed between the last checkpoint and a crash, in ascending order.
+    pub(super) outdated_sizes: Vec<Offset>,
     /// It had a hole or a damaged tail when it was taken.
     has_findings: bool,
 }
@@ -386,11 +388,12 @@ impl<D: Disk> Surveyor<'_, D> {
         let is_sound = if self.survey.is_compacted || is_only_replica {
             // Gaps are normal here, or a false alarm would cost records. So only a gap before the last batch is suspect.
             self.is_open() || is_followed
-        } else if is_followed && walk.continues_in_order(found) {
-            true
         } else {
-            let hole = self.open_hole(segment).map(|hole| hole.bytes.clone());
-            let is_sound = hole.map_or(self.is_open(), |bytes| walk.claimed(bytes).can_hold(after..base_offset));
+            let claimed = self.open_hole(segment).map(|hole| walk.claimed(hole.bytes.clone()));
+            // The next batch may have the same flipped bit, so it alone does not overrule the headers of a whole hole.
+            let is_sound = is_followed
+                && walk.continues_in_order(found, claimed.as_ref().is_some_and(|it| it.is_whole))
+                || claimed.map_or(self.is_open(), |it| it.can_hold(after..base_offset));
             types::mark!("raised-base-offset-behind-damage", !is_sound && self.is_open());
             is_sound
         };

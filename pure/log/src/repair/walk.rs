@@ -54,6 +54,8 @@ pub(crate) struct Claimed {
     records: i64,
     /// Those that belong to none of the headers.
     illegible_bytes: usize,
+    /// The headers account for exactly these bytes, and so for the number of their offsets.
+    pub is_whole: bool,
 }
 
 impl Claimed {
@@ -62,7 +64,7 @@ impl Claimed {
         let ends_there = |last: &Found| last.header.base_offset == gap.end.plus(-i64::from(last.header.record_count));
         // A record may contain a batch, so there can be more records than offsets.
         let unexplained = usize::try_from(gap.end.minus(gap.start) - self.records).unwrap_or(0);
-        self.last.as_ref().is_some_and(ends_there)
+        !self.is_whole && self.last.as_ref().is_some_and(ends_there)
             || unexplained <= self.illegible_bytes.saturating_mul(RECORDS_PER_BYTE_MAX)
     }
 }
@@ -144,13 +146,17 @@ impl<'a, F: DiskFile> Walk<'a, F> {
         Ok(found)
     }
 
-    /// Whether the next batches have higher offsets, up to one without a gap or the end of the file.
-    pub fn continues_in_order(&mut self, found: &Found) -> bool {
+    /// Whether the next batches have higher offsets. Unless it `needs_all` of `LOOKAHEAD`, one without a gap or the end of the file
+    /// is enough.
+    pub fn continues_in_order(&mut self, found: &Found, needs_all: bool) -> bool {
         let (mut position, mut end) = (found.end(), found.header.next_offset());
         for _ in 0..LOOKAHEAD {
-            let Ok(next) = self.header_at(position) else { return position == self.length };
-            if next.header.base_offset <= end || !self.is_in_range(&next.header) {
-                return next.header.base_offset == end;
+            let Ok(next) = self.header_at(position) else { return !needs_all && position == self.length };
+            if next.header.base_offset == end && !needs_all {
+                return true;
+            }
+            if next.header.base_offset < end || !self.is_in_range(&next.header) {
+                return false;
             }
             (position, end) = (next.end(), next.header.next_offset());
         }
@@ -171,6 +177,7 @@ impl<'a, F: DiskFile> Walk<'a, F> {
             (claimed.last, covered_to) = (Some(Found { position, header }), position as usize + header.size_bytes());
         }
         claimed.illegible_bytes += (bytes.end as usize).saturating_sub(covered_to);
+        claimed.is_whole = claimed.illegible_bytes == 0 && covered_to == bytes.end as usize;
         claimed
     }
 

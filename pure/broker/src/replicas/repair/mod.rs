@@ -374,7 +374,7 @@ impl Replicas {
             cleaned_to: row.cleaned_to.min(end),
             // It still shows which derived files are wrong.
             summary: row.summary.filter(|_| survey.has_records()).map(Summary::interrupted),
-            segments: row.segments.repaired(),
+            segments: survey.repaired_list(row.segments),
             freshness: Freshness::Running,
             ..row
         };

@@ -51,9 +51,12 @@ fn checkpoint() -> Checkpoint {
 
 /// `epoch` is the partition's.
 fn step(disk: &MemoryDisk, epoch: i32, action: Action) -> Survey {
-    let checkpoint = checkpoint();
-    let recovery = checkpoint.recovery(disk, config(), Trust::Killed);
-    let step = Step { recovery, evidence: checkpoint.evidence, fingerprints: checkpoint.list, action };
+    step_with((&checkpoint(), Trust::Killed), disk, epoch, action)
+}
+
+fn step_with((checkpoint, trust): (&Checkpoint, Trust), disk: &MemoryDisk, epoch: i32, action: Action) -> Survey {
+    let recovery = checkpoint.recovery(disk, config(), trust);
+    let step = Step { recovery, evidence: checkpoint.evidence, fingerprints: checkpoint.list.clone(), action };
     step.run_in(Some(LeaderEpoch(epoch))).unwrap().survey
 }
 
@@ -114,6 +117,9 @@ fn a_raised_base_offset_beside_other_damage_does_not_move_the_end_offset() {
     );
     // Offset 6 overlaps the batch before it, and either of the two may be the wrong one.
     check(&[(4, BASE_OFFSET, 64), (5, BASE_OFFSET, 128)], "end 8 in epoch 0, holes [4..7]");
+    // Two equal flips do not confirm each other.
+    check(&[(5, VALUE, 1), (6, BASE_OFFSET, 64), (7, BASE_OFFSET, 64)], "end 5 in epoch 0, holes []");
+    check(&[(3, VALUE, 1), (4, BASE_OFFSET, 64), (5, BASE_OFFSET, 64)], "end 8 in epoch 0, holes [3..7]");
 }
 
 #[test]
@@ -171,6 +177,22 @@ fn a_leader_epoch_above_that_of_the_partition_is_damage() {
 }
 
 #[test]
+fn equal_flips_do_not_confirm_a_leader_epoch_above_that_of_the_partition_after_a_power_loss() {
+    let recover = |flips: &[Flip]| {
+        let mut files = flipped(&[1; 3], flips);
+        files.remove(EPOCH_CHECKPOINT).unwrap();
+        let checkpoint = checkpoint();
+        let recovery = checkpoint.recovery(&disk_with(&files), config(), Trust::PowerLost);
+        recovery
+            .run_listed(checkpoint.evidence, &checkpoint.list, Some(LeaderEpoch(1)))
+            .map(|(log, _)| log.end_offset())
+    };
+    assert_eq!(recover(&[]), Ok(Offset(3)));
+    let error = recover(&[(1, EPOCH, 4), (2, EPOCH, 4)]).unwrap_err().to_string();
+    assert!(error.contains("offset 1 has the unexpected leader epoch 5"), "{error}");
+}
+
+#[test]
 fn a_checkpointed_leader_epoch_is_no_damage_although_the_metadata_lacks_it() {
     assert_eq!(surveyed(&flipped(&[1, 1, 5, 5], &[]), 1), "end 4 in epoch 5, holes []");
 }
@@ -212,6 +234,42 @@ fn a_source_that_ends_before_the_anchor_fills_a_hole_only_with_the_damaged_batch
     assert_eq!(files(&disk)[FIRST], flipped(&epochs, &[])[FIRST]);
 }
 
+#[test]
+fn a_survey_learns_the_epochs_of_the_batches_that_fill_its_holes() {
+    let epochs = [0, 0, 2, 3, 3, 3];
+    let (source, disk) = (written(&epochs), disk_with(&flipped(&epochs, &[0, 2, 3].map(|at| (at, VALUE, 1)))));
+    let mut survey = step(&disk, 3, Action::Survey);
+    while let Some(wanted) = survey.hole_after(Offset::ZERO) {
+        let patch = survey.accept(&wanted, &salvage(&source, &wanted)).unwrap();
+        survey = step(&disk, 3, Action::Patch(survey, patch));
+    }
+    assert_eq!(survey.epochs(), source.log.epochs());
+    for committed in 1..=6 {
+        let wanted = survey.last_committed(Offset(committed)).unwrap();
+        assert!(survey.is_covered(&wanted, &salvage(&source, &wanted)), "{committed}");
+    }
+}
+
+#[test]
+fn a_second_repair_does_not_take_retention_before_a_crash_for_damage() {
+    let writer = written(&[0; 14]);
+    let own = Checkpoint::of(&writer.log, false);
+    let evidence = Evidence { summary: own.evidence.summary, ..checkpoint().evidence };
+    let outdated = Checkpoint { evidence, start_offset: Offset(11), ..own };
+    let mut files = files(&writer.disk);
+    files.retain(|path, _| !path.starts_with(FIRST.trim_end_matches("log")));
+    files.get_mut("t-0/00000000000000000011.log").unwrap()[VALUE] ^= 1;
+    let disk = disk_with(&files);
+    let first = step_with((&outdated, Trust::Killed), &disk, 0, Action::Survey);
+    let evidence = Evidence { summary: evidence.summary.map(Summary::interrupted), ..evidence };
+    let survey =
+        |list| step_with((&Checkpoint { evidence, list, ..outdated }, Trust::Killed), &disk, 0, Action::Survey);
+    let second = survey(first.repaired_list(outdated.list.clone()));
+    assert_eq!((report(&second).as_str(), second.has_unlocated_damage()), ("end 14 in epoch 0, holes [11..12]", false));
+    // In a list from the moment of a failure, the same change is a loss.
+    assert!(survey(outdated.list.clone()).has_unlocated_damage());
+}
+
 /// The checkpoint of a replicated log that was never synced, so that no record must survive a power loss.
 fn committed_checkpoint(epochs: &[i32], committed: usize) -> Checkpoint {
     let mut writer = written(&epochs[..committed]);
@@ -245,10 +303,7 @@ fn a_flipped_epoch_of_a_committed_batch_is_found_although_a_power_loss_has_outda
         for (version, disk) in with_older_epoch_checkpoints(&files, &epochs).enumerate() {
             let case = format!("offset {offset}, mask {mask}, version {version}");
             assert!(checkpoint.recover(&disk, config(), Trust::PowerLost).is_err(), "{case}");
-            let Checkpoint { evidence, list, .. } = checkpoint.clone();
-            let recovery = checkpoint.recovery(&disk, config(), Trust::PowerLost);
-            let step = Step { recovery, evidence, fingerprints: list, action: Action::Survey };
-            let survey = step.run_in(Some(LeaderEpoch(7))).unwrap().survey;
+            let survey = step_with((&checkpoint, Trust::PowerLost), &disk, 7, Action::Survey);
             // Like any damage to unsynced records, it ends the log.
             assert_eq!(survey.end_offset(), Offset(offset.try_into().unwrap()), "{case}");
         }
@@ -272,11 +327,8 @@ fn a_tail_that_was_replaced_since_the_checkpoint_is_no_damage() {
 fn two_uncommitted_batches_do_not_confirm_their_flipped_epoch_in_a_file_of_the_listed_size() {
     let current = Checkpoint::of(&written(&[0; 4]).log, false);
     let evidence = Evidence { is_only_replica: false, committed_offset: Some(Offset(2)), ..current.evidence };
-    let survey = |files: &Files| {
-        let recovery = current.recovery(&disk_with(files), config(), Trust::Killed);
-        let step = Step { recovery, evidence, fingerprints: current.list.clone(), action: Action::Survey };
-        report(&step.run_in(Some(LeaderEpoch(1))).unwrap().survey)
-    };
+    let checkpoint = Checkpoint { evidence, ..current };
+    let survey = |files: &Files| report(&step_with((&checkpoint, Trust::Killed), &disk_with(files), 1, Action::Survey));
     let flips = [(0, VALUE, 1), (2, EPOCH, 1), (3, EPOCH, 1)];
     assert_eq!(survey(&flipped(&[0; 4], &flips)), "end 2 in epoch 0, holes [0..1]");
     // Another tail has replaced the listed one.
@@ -291,10 +343,8 @@ fn an_epoch_checkpoint_that_is_newer_than_the_list_prevails() {
     let histories: [&[i32]; 3] = [&[1, 1, 3, 6], &[1, 1, 3, 3, 6], &[1, 1, 6, 6, 7]];
     for epochs in histories {
         let (disk, end) = (disk_with(&flipped(epochs, &[])), Offset(epochs.len().try_into().unwrap()));
-        let Checkpoint { evidence, list, .. } = checkpoint.clone();
-        let recovery = checkpoint.recovery(&disk, config(), Trust::PowerLost);
-        let step = Step { recovery, evidence, fingerprints: list, action: Action::Survey };
-        assert_eq!(step.run_in(Some(LeaderEpoch(7))).unwrap().survey.end_offset(), end, "{epochs:?}");
+        let survey = step_with((&checkpoint, Trust::PowerLost), &disk, 7, Action::Survey);
+        assert_eq!(survey.end_offset(), end, "{epochs:?}");
         assert_eq!(checkpoint.recover(&disk, config(), Trust::PowerLost).unwrap().0.end_offset(), end, "{epochs:?}");
     }
 }
