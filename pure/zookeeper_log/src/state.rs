@@ -161,7 +161,7 @@ pub(crate) struct Election {
     pub deposed: Option<LeaderEpoch>,
     /// The other nodes go first in the next election.
     pub yields: bool,
-    /// They go first in every election, because this node would hand the role over.
+    /// This node is degraded or in maintenance, so it delays every candidacy.
     pub is_unfit: bool,
     /// The latest epoch of the KRaft quorum that had the metadata before. Not every epoch has a record in the log.
     pub epoch_floor: LeaderEpoch,

@@ -87,7 +87,7 @@ pub(crate) enum Event {
     Decide(ControllerOp),
     /// Send a request to another node.
     SendRpc { encoded: EncodedRpc, then: RpcCallback },
-    /// A probe has ended. Its connection is closed, unless another probe waits on it and would take that for a failure.
+    /// A probe has succeeded. Only idle probe connections are closed, because a waiting probe would take that for a failure.
     Probed,
     /// This must be stored in the metadata directory. `note_stored_joining` confirms it.
     Joining(crate::log_dir::Joining),

@@ -2,8 +2,10 @@
 
 use super::filler::Filler;
 use super::hole::Hole;
+use super::sizes::changed_sizes;
 use super::{Patch, Survey};
 use crate::discard::Permit;
+use crate::recovery::audit::Audit;
 use crate::recovery::leftovers::{self, Contents};
 use crate::segment::{rewritten, txn_index};
 use crate::{Disk, DiskFile, Error, Evidence, Log, Open, Reason, Recovery, SegmentList, Span, names};
@@ -87,6 +89,10 @@ pub(super) fn finish<D: Disk>(
         survey.end = end;
     }
     rewriter.log.limit_quarantine();
+    if ending == Ending::Repaired && !is_emptied {
+        let contents = leftovers::clear(recovery.partition_dir(), &mut Vec::new())?;
+        survey.outdated_sizes = changed_sizes(&Audit::new(recovery, (evidence, list), &contents, None)?).collect();
+    }
     if ending == Ending::GivenUp && !is_emptied {
         recovery.disk.sync_folder(&recovery.identity.folder)?;
         // Recovery marks the gaps that are left.

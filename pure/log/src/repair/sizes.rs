@@ -47,13 +47,10 @@ impl Survey {
         }
         self.has_unlocated_damage |=
             UNLOCATED_DAMAGE.iter().any(|(sign, needs)| self.has(*needs, audit) && self.shows(*sign, audit));
-        if !audit.evidence.is_final && !self.has(Needs::ListOfFailure, audit) {
-            self.outdated_sizes = changed_sizes(audit).collect();
-        }
     }
 
-    /// The list for the recovery that follows the repair. It counts as one of a failure, so it must not keep the sizes that had
-    /// changed before a crash: another survey would take them for damage.
+    /// The list for the recovery that follows the repair. It counts as one of a failure, so another survey would take any changed
+    /// size for damage. It therefore lacks the sizes that the repair has changed, or retention and compaction before a crash.
     #[must_use]
     pub fn repaired_list(&self, list: SegmentList) -> SegmentList {
         types::mark!("repair-after-outdated-list", !self.outdated_sizes.is_empty());
@@ -101,7 +98,7 @@ impl Survey {
 }
 
 /// The base offsets of the segments whose listed size has changed, other than by appends.
-fn changed_sizes(audit: &Audit) -> impl Iterator<Item = Offset> {
+pub(super) fn changed_sizes(audit: &Audit) -> impl Iterator<Item = Offset> {
     let shrunk = audit.list.0.last().filter(|_| audit.has_active_shrunk());
     audit.resized().chain(shrunk).filter(|it| it.bytes.is_some()).map(|it| it.base)
 }

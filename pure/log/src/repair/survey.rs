@@ -43,7 +43,7 @@ pub struct Survey {
     /// They may be an older copy, whose last records were never committed.
     may_be_stale: bool,
     pub(super) has_unlocated_damage: bool,
-    /// The segments that had changed between the last checkpoint and a crash, in ascending order.
+    /// The segments that do not have their listed size when the repair ends, in ascending order.
     pub(super) outdated_sizes: Vec<Offset>,
     /// It had a hole or a damaged tail when it was taken.
     has_findings: bool,
@@ -389,11 +389,10 @@ impl<D: Disk> Surveyor<'_, D> {
             // Gaps are normal here, or a false alarm would cost records. So only a gap before the last batch is suspect.
             self.is_open() || is_followed
         } else {
-            let claimed = self.open_hole(segment).map(|hole| walk.claimed(hole.bytes.clone()));
-            // The next batch may have the same flipped bit, so it alone does not overrule the headers of a whole hole.
-            let is_sound = is_followed
-                && walk.continues_in_order(found, claimed.as_ref().is_some_and(|it| it.is_whole))
-                || claimed.map_or(self.is_open(), |it| it.can_hold(after..base_offset));
+            let hole = self.open_hole(segment).map(|hole| hole.bytes.clone());
+            // The next batch may have the same flipped bit, so it alone does not overrule the headers in a hole.
+            let is_sound = is_followed && walk.continues_in_order(found, hole.is_some())
+                || hole.map_or(self.is_open(), |bytes| walk.claimed(bytes).can_hold(after..base_offset));
             types::mark!("raised-base-offset-behind-damage", !is_sound && self.is_open());
             is_sound
         };
@@ -403,7 +402,7 @@ impl<D: Disk> Surveyor<'_, D> {
     /// Remembers the last batch of a hole that ends here, unless that may be a truncated one which a lost write has brought back.
     fn note_claimed(&mut self, walk: &mut Walk<'_, D::File>, segment: Offset) {
         let Some(bytes) = self.open_hole(segment).map(|hole| hole.bytes.clone()) else { return };
-        let claimed = walk.claimed(bytes).last.filter(|it| walk.batch_at(it.position).is_err());
+        let claimed = walk.claimed(bytes).last;
         let is_current = |it: &Anchor| self.survey.stored_epochs.all.at(it.offset) <= Some(it.epoch);
         let claimed = claimed.map(|it| Anchor::of(&it.header)).filter(is_current);
         self.open_hole(segment).into_iter().for_each(|hole| hole.claimed = claimed);

@@ -50,12 +50,11 @@ pub(crate) enum Part {
 /// What the headers in damaged bytes say. No checksum confirms it.
 #[derive(Default)]
 pub(crate) struct Claimed {
+    /// Absent if its checksum matches. Its base offset or epoch is then what is wrong, or a lost write has brought it back.
     pub last: Option<Found>,
     records: i64,
     /// Those that belong to none of the headers.
     illegible_bytes: usize,
-    /// The headers account for exactly these bytes, and so for the number of their offsets.
-    pub is_whole: bool,
 }
 
 impl Claimed {
@@ -64,7 +63,7 @@ impl Claimed {
         let ends_there = |last: &Found| last.header.base_offset == gap.end.plus(-i64::from(last.header.record_count));
         // A record may contain a batch, so there can be more records than offsets.
         let unexplained = usize::try_from(gap.end.minus(gap.start) - self.records).unwrap_or(0);
-        !self.is_whole && self.last.as_ref().is_some_and(ends_there)
+        self.last.as_ref().is_some_and(ends_there)
             || unexplained <= self.illegible_bytes.saturating_mul(RECORDS_PER_BYTE_MAX)
     }
 }
@@ -146,8 +145,8 @@ impl<'a, F: DiskFile> Walk<'a, F> {
         Ok(found)
     }
 
-    /// Whether the next batches have higher offsets. Unless it `needs_all` of `LOOKAHEAD`, one without a gap or the end of the file
-    /// is enough.
+    /// Whether the next batches have higher offsets. With `needs_all`, all `LOOKAHEAD` of them must exist. Otherwise one that
+    /// follows without a gap, or the end of the file, is enough.
     pub fn continues_in_order(&mut self, found: &Found, needs_all: bool) -> bool {
         let (mut position, mut end) = (found.end(), found.header.next_offset());
         for _ in 0..LOOKAHEAD {
@@ -177,7 +176,7 @@ impl<'a, F: DiskFile> Walk<'a, F> {
             (claimed.last, covered_to) = (Some(Found { position, header }), position as usize + header.size_bytes());
         }
         claimed.illegible_bytes += (bytes.end as usize).saturating_sub(covered_to);
-        claimed.is_whole = claimed.illegible_bytes == 0 && covered_to == bytes.end as usize;
+        claimed.last = claimed.last.filter(|last| self.batch_at(last.position).is_err());
         claimed
     }
 

@@ -42,7 +42,8 @@ impl Membership {
     }
 
     /// With ZooKeeper, the fastest candidate wins. Two nodes that are degraded or in maintenance would pass the role back and forth,
-    /// and no demotion would ever end. So they let a sound node go first, unless the only one is the controller that is replaced.
+    /// and no demotion would end, because each new controller starts the quiet periods again. So they let a sound node go first,
+    /// unless the only one is the controller that is replaced.
     pub(crate) fn review_candidacy(&mut self, context: &Context) {
         let (image, controller) = (&context.image, self.controller());
         let Some(zookeeper_log) = self.zookeeper_log() else { return };

@@ -575,14 +575,29 @@ fn a_wrong_base_offset_does_not_hide_a_truncated_segment() {
     cluster.assert_whole();
 }
 
+/// Gives the last two batches of broker 1 the leader epoch 64.
+fn raise_last_epochs(cluster: &Cluster) {
+    for (path, position) in [27, 28].map(|offset| cluster.locate(1, offset)) {
+        cluster.disk(1).rot(&path, position + 15, 64);
+    }
+}
+
+#[test]
+fn equal_flips_to_a_leader_epoch_ahead_of_the_metadata_are_repaired() {
+    let mut cluster = Cluster::start(true, &[]);
+    cluster.write(4);
+    lose_power_after_write_back(&mut cluster, raise_last_epochs);
+    cluster.assert_whole();
+}
+
 #[test]
 fn a_replica_whose_last_leader_epoch_is_ahead_of_the_metadata_says_so() {
     let mut cluster = Cluster::start(true, &[]);
     cluster.write(4);
     lose_power_after_write_back(&mut cluster, |cluster| {
-        for (path, position) in [27, 28].map(|offset| cluster.locate(1, offset)) {
-            cluster.disk(1).rot(&path, position + 15, 64);
-        }
+        raise_last_epochs(cluster);
+        let checkpoint = b"0\n2\n0 0\n64 27\n";
+        cluster.disk(1).write_small("t-0/leader-epoch-checkpoint", checkpoint, true).expect("the disk works");
     });
     let issue = cluster.issue(1, "offline_replicas");
     assert!(issue.contains("later leader epoch than the metadata") && issue.ends_with("t-0"), "{issue}");

@@ -117,7 +117,8 @@ fn a_raised_base_offset_beside_other_damage_does_not_move_the_end_offset() {
     );
     // Offset 6 overlaps the batch before it, and either of the two may be the wrong one.
     check(&[(4, BASE_OFFSET, 64), (5, BASE_OFFSET, 128)], "end 8 in epoch 0, holes [4..7]");
-    // Two equal flips do not confirm each other.
+    // Two equal flips behind a hole do not confirm each other.
+    check(&[(5, MAGIC, 1), (6, BASE_OFFSET - 2, 1), (7, BASE_OFFSET - 2, 1)], "end 5 in epoch 0, holes []");
     check(&[(5, VALUE, 1), (6, BASE_OFFSET, 64), (7, BASE_OFFSET, 64)], "end 5 in epoch 0, holes []");
     check(&[(3, VALUE, 1), (4, BASE_OFFSET, 64), (5, BASE_OFFSET, 64)], "end 8 in epoch 0, holes [3..7]");
 }
@@ -258,9 +259,10 @@ fn a_second_repair_does_not_take_retention_before_a_crash_for_damage() {
     let outdated = Checkpoint { evidence, start_offset: Offset(11), ..own };
     let mut files = files(&writer.disk);
     files.retain(|path, _| !path.starts_with(FIRST.trim_end_matches("log")));
-    files.get_mut("t-0/00000000000000000011.log").unwrap()[VALUE] ^= 1;
     let disk = disk_with(&files);
-    let first = step_with((&outdated, Trust::Killed), &disk, 0, Action::Survey);
+    let step = |action| step_with((&outdated, Trust::Killed), &disk, 0, action);
+    let first = step(Action::Finish(step(Action::Survey), log::repair::Ending::Repaired));
+    disk.rot("t-0/00000000000000000011.log", VALUE as u64, 1);
     let evidence = Evidence { summary: evidence.summary.map(Summary::interrupted), ..evidence };
     let survey =
         |list| step_with((&Checkpoint { evidence, list, ..outdated }, Trust::Killed), &disk, 0, Action::Survey);
