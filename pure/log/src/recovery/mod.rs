@@ -10,8 +10,9 @@
 //! # Invariant
 //!
 //! A log opens only if it has every record that the checkpoint vouches for (`Audit::required_end`), or knows which of them it
-//! cannot read. Recovery cuts off only what a crash can explain, and quarantines any intact batch among that. Where it finds a
-//! loss, it keeps the evidence, so the next start finds it too. Indexes and epoch checkpoints are derived, and simply rebuilt.
+//! cannot read. Recovery cuts off only what a crash can explain (`Loader::cut`), and quarantines any intact batch among that. An
+//! only replica also cuts off a damaged last batch above that offset. Where recovery finds a loss, it keeps the evidence, so the
+//! next start finds it too. Indexes and epoch checkpoints are derived, and simply rebuilt.
 //!
 //! # Steps
 //!
@@ -19,7 +20,8 @@
 //! 2. `audit` compares names and sizes with the list, and the tables in `cases` give each segment its verdict.
 //! 3. `loader` finds where each segment ends. It scans only what the verdict and [`Trust`] leave in doubt; `inspection` reads the
 //!    suspect segments completely. Before and after it, `symptoms` looks for losses of the log as a whole.
-//! 4. `rebuild` checks the derived files against the summary, and `replay` restores the producers.
+//! 4. `rebuild` checks the derived files against the summary, and `replay` restores the producers. If the wrong leader epoch is that
+//!    of a batch, not that of the file, recovery fails (`find_wrong_epoch`).
 //! 5. After a kill, `verify` checks the checksums of the unsynced records while the log already serves.
 //!
 //! # Example

@@ -24,7 +24,9 @@
 //! replicas: if both lack those records, they were not committed.
 //!
 //! *Wait* and *Delay* both leave the partition leaderless. They differ in what overrides them: an operator's unclean
-//! election overrides both, and `unclean.leader.election.enable` only *Wait*.
+//! election overrides both, and `unclean.leader.election.enable` only *Wait*, once no report is pending and a log is intact.
+//! `log_reports` acts on the verdict. It holds an election back until the winner has adopted a log start offset that it
+//! missed, and has reported its log directory.
 //!
 //! A partition without a leader takes no appends, so the reports stay true while the controller collects them. Unless
 //! the election is unclean, the winner has every record that an intact replica reports as committed.

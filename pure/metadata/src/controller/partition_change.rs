@@ -20,7 +20,8 @@
 //! their logs, and `log_comparison` chooses the winner.
 //!
 //! Logs are compared from `vltava.version` 4, if there are several replicas and none is on a Kafka broker. Elsewhere
-//! the first running member of the ISR leads, or else of the ELR. If both sets are empty, the last known leader does.
+//! the first running member of the ISR leads, or else of the ELR. If both sets are empty, the last known leader does,
+//! which counts as an unclean election whatever `unclean.leader.election.enable` is.
 //!
 //! An *unclean* election chooses a replica that may lack committed records. The image keeps the epoch of the last one,
 //! which allows replicas that return later to truncate them.
