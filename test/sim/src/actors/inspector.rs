@@ -147,7 +147,7 @@ impl Inspector {
         let is_leaderless =
             response.topics.iter().flat_map(|topic| &topic.partitions).any(|partition| partition.leader_id < 0);
         let since = self.leaderless_since.unwrap_or(sent_at);
-        self.leaderless_since = (is_leaderless && oracle.is_healing).then_some(since);
+        self.leaderless_since = (is_leaderless && oracle.is_healing && !oracle.awaits_repair).then_some(since);
         oracle.views.insert((node, "metadata"), (sent_at, problems));
     }
 

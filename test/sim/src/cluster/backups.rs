@@ -153,12 +153,20 @@ impl Cluster {
         }
         self.rehearse_restore(world, ledger);
         // A new leader that finds no intact manifest needs the operator, and a demotion may still move leaders.
-        self.await_backup(world, ledger, |report| {
+        let needs_operator = |report: &PartitionReport| {
             let key = (report.topic.clone(), report.partition.partition);
             let is_damaged = |manifest: &String| report.damage.iter().any(|it| it.reason.contains(manifest));
             manifest.as_ref().is_some_and(is_damaged)
                 && self.scenario.oracle.borrow().led_by.get(&key).map(|it| it.1) != leaders.get(&key).map(|it| it.1)
-        });
+        };
+        self.await_backup(world, ledger, needs_operator);
+        if let Some((bucket, manifest)) = bucket(world).zip(manifest.as_ref())
+            && Rehearsal::plan(world).is_some_and(|it| it.reports.iter().any(needs_operator))
+        {
+            types::mark!("operator-puts-manifest-back");
+            bucket.put_back(manifest);
+            self.await_backup(world, ledger, |_| false);
+        }
         world.pace = pace;
     }
 

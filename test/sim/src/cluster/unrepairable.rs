@@ -17,6 +17,8 @@ use types::Offset;
 
 /// How long an election waits for the repair of a damaged replica that has more records than the others.
 const REPAIR_WAIT_MS: u64 = 30_000;
+/// The disks are examined this long after the faults, before the operator of a lost disk would elect uncleanly.
+const EXAMINATION_MS: u64 = 11_000;
 
 /// Why no other replica can replace a damaged batch.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -47,7 +49,7 @@ impl Cluster {
         let has = |problems: &[String], state: String| problems.iter().any(|it| it.contains(&state));
         let is_leaderless = |problems: &[String], flip: &Flip| has(problems, format!(" {} has leader -1 ", name(flip)));
         // The damage is examined before an election can end the wait, and a new copy replace it.
-        let problems = self.await_health(world, RECOVERY_MS / 2);
+        let problems = self.await_health(world, EXAMINATION_MS);
         if problems.is_empty() {
             return;
         }
@@ -55,17 +57,19 @@ impl Cluster {
         let mut blocking =
             Vec::from_iter(leaderless.filter_map(|flip| Some((flip, self.obstacle(world, flips, flip)?))));
         if blocking.is_empty() {
-            return self.expect_health(world, RECOVERY_MS / 2);
+            return self.expect_health(world, RECOVERY_MS - EXAMINATION_MS);
         }
         types::mark!("unrepairable-batch-delays-election");
         let is_excused = |problem: &String| {
             !problem.contains(" has leader ")
                 || blocking.iter().any(|(flip, _)| problem.contains(&format!(" {} ", name(flip))))
         };
-        let mut problems = self.await_health(world, RECOVERY_MS / 2);
+        self.scenario.oracle.borrow_mut().awaits_repair = true;
+        let mut problems = self.await_health(world, RECOVERY_MS - EXAMINATION_MS);
         problems.retain(|problem| !is_excused(problem));
         expect_none(world, &problems);
         let problems = self.await_health(world, REPAIR_WAIT_MS);
+        self.scenario.oracle.borrow_mut().awaits_repair = false;
         blocking.retain(|(flip, _)| is_leaderless(&problems, flip));
         blocking.retain(|(flip, obstacle)| match obstacle {
             Obstacle::OnlyCopy => may_be_committed(world, flips, flip) == Some(true),

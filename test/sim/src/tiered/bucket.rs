@@ -113,6 +113,12 @@ impl FaultyBucket {
         Some(key)
     }
 
+    /// Puts a damaged object back, as an operator would.
+    pub fn put_back(&self, key: &str) {
+        let intact = self.state().damaged[key].clone();
+        self.objects.objects().insert(key.to_owned(), intact);
+    }
+
     /// Whether an object of `partition` was ever damaged. `None` stands for the metadata backups.
     pub fn has_damaged(&self, partition: Option<TopicPartition>) -> bool {
         self.state().damaged.keys().any(|key| partition_of(key) == partition)
