@@ -132,6 +132,17 @@ impl<D: Disk> Replica<D> {
         with_records.is_some_and(|log| leader_purged > log.end_offset().max(log.purged_offset()))
     }
 
+    /// Whether the leader continues this log, as it was loaded, with an earlier epoch than that of its last batch. The leader has
+    /// verified its own batch, so the epoch in this log is damaged (F20). The divergence check misses that if the partition has
+    /// had the wrong epoch, and no fetch could ever succeed.
+    #[must_use]
+    pub fn is_contradicted(&self, fetched: &[u8]) -> bool {
+        let contradicts = |log: &Log<D>, next: Header| {
+            next.base_offset >= log.end_offset() && Some(next.leader_epoch) < log.latest_epoch()
+        };
+        !self.has_served && self.log().is_some_and(|log| Header::parse(fetched).is_ok_and(|it| contradicts(log, it)))
+    }
+
     /// Whether a new epoch has committed its first record, or records or tombstones were removed, since the last call. After a crash, only a
     /// checkpoint of those tells this log from a damaged one or an older copy.
     pub fn take_new_evidence(&mut self) -> bool {

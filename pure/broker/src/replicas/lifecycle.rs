@@ -405,10 +405,9 @@ impl Replicas {
         disk_failure.into_iter().for_each(|reason| self.disk_failed(context, directory, &reason));
     }
 
-    /// See [`Replica::is_outdated`].
-    pub(crate) fn rebuild_outdated(&mut self, context: &mut Context, partition: TopicPartition) {
+    /// See [`Replica::is_outdated`] and [`Replica::is_contradicted`].
+    pub(crate) fn rebuild_outdated(&mut self, context: &mut Context, partition: TopicPartition, reason: &str) {
         let Some(replica) = self.table.replica(partition) else { return };
-        let reason = "it is an older copy, and its leader has removed tombstones or transaction markers that it lacks";
         replica.go_offline(reason.to_owned());
         let text = format!("{} will be copied again: {reason}", context.title(partition));
         context.log_partition(partition, Level::Warn, text);

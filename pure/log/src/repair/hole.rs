@@ -74,8 +74,9 @@ impl Hole {
         let is_claimed = salvaged.anchor.is_none() && last.is_some() && last == self.claimed;
         let is_anchored = salvaged.anchor == Some(anchor) || is_claimed;
         let may_differ = salvaged.anchor.is_none() || compacted_to > Offset::ZERO;
+        let records = self.without_removed_head(&salvaged.records, start);
         let (mut after, mut is_complete) = (first, true);
-        for batch in Batches::new(&salvaged.records) {
+        for batch in Batches::new(&records) {
             let (header, batch) = batch.ok()?;
             // Without the anchor, a batch belongs to this history only if this log had that offset from the same leader.
             let has_same_leader =
@@ -91,7 +92,7 @@ impl Hole {
             is_complete &= header.base_offset <= after.max(start) && !is_thinned(&header);
             after = header.next_offset();
         }
-        let (bytes, is_last) = (salvaged.records.len(), after == self.offsets.end);
+        let (bytes, is_last) = (records.len(), after == self.offsets.end);
         let has_room = self.is_at_end || bytes < self.bytes.len() && (!is_last || first > self.offsets.start);
         let is_whole = (salvaged.is_whole || is_complete && is_last) && first == self.offsets.start;
         let to = match is_whole && bytes == self.bytes.len() + self.lost_bytes && (is_last || !self.is_at_end) {
@@ -100,7 +101,22 @@ impl Hole {
             false => return None,
         };
         types::mark!("hole-filled-without-anchor", bytes > 0 && salvaged.anchor.is_none());
-        (bytes > 0).then(|| Patch { from: self.offsets.start, first, records: salvaged.records.clone(), to })
+        (bytes > 0).then(|| Patch { from: self.offsets.start, first, records, to })
+    }
+
+    /// An earlier repair may have cut deleted batches off the segment's head, which the source still has. So this drops batches
+    /// below the log start offset until the rest fits.
+    fn without_removed_head(&self, records: &Bytes, start: Offset) -> Bytes {
+        let mut rest = records.clone();
+        while self.bytes.start == 0
+            && !self.is_at_end
+            && rest.len() > self.bytes.len()
+            && let Some(Ok((header, batch))) = Batches::new(&rest).next()
+            && header.next_offset() <= start
+        {
+            rest = rest.slice(batch.len()..);
+        }
+        rest
     }
 }
 

@@ -234,6 +234,8 @@ impl Survey {
         let continues = |header: Header| {
             header.base_offset > last
                 || known == Some(header.leader_epoch)
+                // Only the epoch differs, which may be what is damaged here.
+                || self.last.is_some_and(|it| (it.offset, it.crc) == (header.base_offset, header.crc))
                 || (is_lost || self.may_be_stale) && known < Some(header.leader_epoch)
         };
         salvaged.start_offset > last || Header::parse(&salvaged.records).is_ok_and(continues)
@@ -365,7 +367,8 @@ impl<D: Disk> Surveyor<'_, D> {
     }
 
     /// Why a batch that has passed the walk counts as damaged all the same. No checksum covers its leader epoch and its base
-    /// offset, and if either is too high, this log seems to have records that all other replicas lack.
+    /// offset, and if either is too high, this log seems to have records that all other replicas lack. Behind a hole, a base
+    /// offset can also be too low and still be in order.
     ///
     /// `after` is the end of the previous intact batch of `segment`, which `is_unbounded` if nothing says where it ends.
     fn doubt(
@@ -381,6 +384,13 @@ impl<D: Disk> Surveyor<'_, D> {
             return Some(order::unexpected_epoch(base_offset, leader_epoch));
         }
         let (end, Evidence { summary, is_only_replica, .. }) = (found.header.next_offset(), self.audit.evidence);
+        let hole = self.open_hole(segment).map(|hole| hole.bytes.clone());
+        if let Some(bytes) = hole.clone().filter(|_| !is_only_replica)
+            && walk.header_at(found.end()).is_ok_and(|next| next.header.base_offset > end)
+            && walk.claimed(bytes).exceeds(after..base_offset)
+        {
+            return Some(format!("the base offset {base_offset} of a batch leaves no room for the damaged ones"));
+        }
         if !is_unbounded || base_offset <= after || summary.is_some_and(|it| it.end == end) {
             return None;
         }
@@ -389,7 +399,6 @@ impl<D: Disk> Surveyor<'_, D> {
             // Gaps are normal here, or a false alarm would cost records. So only a gap before the last batch is suspect.
             self.is_open() || is_followed
         } else {
-            let hole = self.open_hole(segment).map(|hole| hole.bytes.clone());
             // The next batch may have the same flipped bit, so it alone does not overrule the headers in a hole.
             let is_sound = is_followed && walk.continues_in_order(found, hole.is_some())
                 || hole.map_or(self.is_open(), |bytes| walk.claimed(bytes).can_hold(after..base_offset));

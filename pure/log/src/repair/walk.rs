@@ -58,6 +58,11 @@ pub(crate) struct Claimed {
 }
 
 impl Claimed {
+    /// Whether the headers count more records than `gap` has offsets.
+    pub fn exceeds(&self, gap: Range<Offset>) -> bool {
+        self.records > gap.end.minus(gap.start)
+    }
+
     /// Whether these bytes can hold the offsets of `gap`, in a log that compaction has not changed.
     pub fn can_hold(&self, gap: Range<Offset>) -> bool {
         let ends_there = |last: &Found| last.header.base_offset == gap.end.plus(-i64::from(last.header.record_count));

@@ -16,6 +16,11 @@ use wire::{FetchResponse, Records};
 /// The retry interval on a full disk.
 const FULL_RETRY_MS: u64 = 1_000;
 
+/// Why a follower is copied again.
+const OLDER_COPY: &str =
+    "it is an older copy, and its leader has removed tombstones or transaction markers that it lacks";
+const WRONG_EPOCH: &str = "its last batch has a later leader epoch than the leader's next one";
+
 impl Replication {
     pub(crate) fn on_fetch_response(
         &mut self,
@@ -105,13 +110,18 @@ impl Replication {
         let purged = data.unknown_tagged_fields.iter().find(|(tag, _)| *tag == PURGED_TAG);
         if let Some(purged) = purged.and_then(|(_, value)| Some(Offset(i64::from_be_bytes(*value.first_chunk()?)))) {
             if replica.is_outdated(purged) && context.compares_logs(partition) {
-                return replicas.rebuild_outdated(context, partition);
+                return replicas.rebuild_outdated(context, partition, OLDER_COPY);
             }
             if replica.is_outdated(purged) && is_being_added {
                 let restarted = replica.restart_outdated(now, Offset(data.log_start_offset));
                 return self.on_truncated(context, replicas, leader, partition, restarted);
             }
             replica.adopt_purged_offset(purged);
+        }
+        let is_in_isr = || context.image.partition(partition).is_some_and(|state| state.isr.contains(&context.node.id));
+        if replica.is_contradicted(&records) && context.compares_logs(partition) && !is_in_isr() {
+            types::mark!("leader-contradicts-last-epoch");
+            return replicas.rebuild_outdated(context, partition, WRONG_EPOCH);
         }
         let high_watermark = Offset(data.high_watermark);
         let start_before = replica.log().map(log::Log::start_offset);

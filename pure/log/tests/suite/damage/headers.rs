@@ -124,6 +124,32 @@ fn a_raised_base_offset_beside_other_damage_does_not_move_the_end_offset() {
 }
 
 #[test]
+fn a_lowered_base_offset_behind_a_hole_belongs_to_the_hole() {
+    // Offset 3 becomes 2, and 7 becomes 5 or 6.
+    let check = |flips: &[Flip], expected: &str| assert_eq!(surveyed(&flipped(&[0; 10], flips), 0), expected);
+    check(&[(2, VALUE, 1), (3, BASE_OFFSET, 1)], "end 10 in epoch 0, holes [2..4]");
+    for mask in [1, 2] {
+        check(&[(5, VALUE, 1), (6, VALUE, 1), (7, BASE_OFFSET, mask)], "end 10 in epoch 0, holes [5..8]");
+    }
+}
+
+#[test]
+fn a_source_with_more_deleted_batches_fills_a_hole_at_the_head_of_a_segment() {
+    // An earlier repair has removed offsets 0 to 2, and the log starts at 4.
+    let mut all = flipped(&[0; 8], &[(3, VALUE, 1), (4, VALUE, 1)]);
+    let removed = 3 * batch_bytes(&all[FIRST]);
+    all.get_mut(FIRST).unwrap().drain(..removed);
+    let (disk, source) = (disk_with(&all), written(&[0; 8]));
+    let checkpoint = Checkpoint { start_offset: Offset(4), ..checkpoint() };
+    let step = |action| step_with((&checkpoint, Trust::Killed), &disk, 0, action);
+    let survey = step(Action::Survey);
+    let wanted = survey.hole_after(Offset::ZERO).unwrap();
+    let patch = survey.accept(&wanted, &salvage(&source, &wanted)).expect("the source has the damaged batches");
+    assert_eq!(report(&step(Action::Patch(survey, patch))), "end 8 in epoch 0, holes []");
+    assert_eq!(files(&disk)[FIRST], files(&source.disk)[FIRST][removed..]);
+}
+
+#[test]
 fn an_intact_last_batch_behind_a_damaged_one_counts() {
     for (within, mask) in [(BASE_OFFSET, 64), (LENGTH, 1), (EPOCH, 4), (MAGIC, 1), (LAST_OFFSET_DELTA, 1), (VALUE, 1)] {
         let files = flipped(&[0; 8], &[(6, within, mask)]);
