@@ -137,10 +137,12 @@ impl<D: Disk> Replica<D> {
     /// had the wrong epoch, and no fetch could ever succeed.
     #[must_use]
     pub fn is_contradicted(&self, fetched: &[u8]) -> bool {
-        let contradicts = |log: &Log<D>, next: Header| {
-            next.base_offset >= log.end_offset() && Some(next.leader_epoch) < log.latest_epoch()
-        };
-        !self.has_served && self.log().is_some_and(|log| Header::parse(fetched).is_ok_and(|it| contradicts(log, it)))
+        let as_loaded =
+            self.log().filter(|log| log.appended_bytes() == 0 && log.local_start_offset() < log.end_offset());
+        as_loaded.is_some_and(|log| {
+            let next = Header::parse(fetched).ok().filter(|next| next.base_offset >= log.end_offset());
+            next.is_some_and(|next| Some(next.leader_epoch) < log.latest_epoch())
+        })
     }
 
     /// Whether a new epoch has committed its first record, or records or tombstones were removed, since the last call. After a crash, only a

@@ -113,8 +113,8 @@ pub struct Oracle {
     groups: BTreeMap<Text, GroupState>,
     /// The faults have ended, and the workloads start nothing new.
     pub is_healing: bool,
-    /// An election waits for a batch of which no intact copy is left. An unclean one would give that up.
-    pub awaits_repair: bool,
+    /// The partitions whose election waits for a batch of which no intact copy is left. An unclean one would give that up.
+    pub awaiting_repair: Vec<String>,
     /// The partitions for which the operator has tried to cancel a reassignment.
     pub cancelled: Vec<(Text, i32)>,
     /// Until then, a fault that outlasts or follows the healing may keep metadata changes from that running broker.
@@ -215,7 +215,7 @@ impl Oracle {
             facts: BTreeMap::new(),
             groups: BTreeMap::new(),
             is_healing: false,
-            awaits_repair: false,
+            awaiting_repair: Vec::new(),
             cancelled: Vec::new(),
             metadata_blocked_until: BTreeMap::new(),
             security_changes_seen: 0,

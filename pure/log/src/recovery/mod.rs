@@ -74,6 +74,7 @@ use cases::{Certainty, Verdict};
 use leftovers::Contents;
 use loader::Loader;
 use std::collections::BTreeSet;
+use std::ops::Range;
 use std::sync::Arc;
 use symptoms::Examination;
 use types::{LeaderEpoch, Now, Offset};
@@ -325,7 +326,7 @@ impl<D: Disk> Recovery<D> {
         }
         let own_epochs_from = audit.summary().map_or(log.end, |summary| summary.own_epochs_from);
         if let Some((known, end)) = audit.confirmed_epochs(self.trust, stored.unwrap_or(&Epochs::default()))
-            && let Some(wrong) = log.find_moved_epoch_start(&known, own_epochs_from, end)?
+            && let Some(wrong) = log.find_moved_epoch_start(&known, own_epochs_from..end, audit.required_end)?
         {
             types::mark!("listed-epochs-contradict-a-batch", stored != Some(&known));
             return Ok(Some(wrong));
@@ -532,14 +533,14 @@ impl<D: Disk> Recovery<D> {
 }
 
 impl<D: Disk> Log<D> {
-    /// The epoch and the offset of a batch below `end` that contradicts `known` next to the start of an epoch. A later epoch than
-    /// all known ones proves nothing, because that batch may have replaced a lost or truncated one. Below `own_epochs_from`,
-    /// Kafka may have left epochs out.
+    /// The epoch and the offset of a batch below `end` that contradicts `known` next to the start of an epoch. Above `required_end`,
+    /// a later epoch than all known ones proves nothing, because that batch may have replaced a lost or truncated one. Below
+    /// `own_epochs_from`, Kafka may have left epochs out.
     fn find_moved_epoch_start(
         &mut self,
         known: &Epochs,
-        own_epochs_from: Offset,
-        end: Offset,
+        Range { start: own_epochs_from, end }: Range<Offset>,
+        required_end: Offset,
     ) -> Result<Option<(LeaderEpoch, Offset)>, Error> {
         let within = self.segments.first().map_or(self.end, |first| first.base)..end.min(self.end);
         let added = self.epochs.without(known).filter(|(_, start)| *start >= own_epochs_from);
@@ -547,7 +548,7 @@ impl<D: Disk> Log<D> {
         for offset in moved.into_iter().filter(|offset| within.contains(offset)) {
             if let Some((_, Found { header, .. })) = self.seek(offset)?
                 && within.contains(&header.base_offset)
-                && Some(header.leader_epoch) <= known.latest()
+                && (Some(header.leader_epoch) <= known.latest() || header.next_offset() <= required_end)
                 && known.contradicts(header.base_offset, header.leader_epoch)
             {
                 return Ok(Some((header.leader_epoch, header.base_offset)));

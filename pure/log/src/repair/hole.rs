@@ -74,7 +74,7 @@ impl Hole {
         let is_claimed = salvaged.anchor.is_none() && last.is_some() && last == self.claimed;
         let is_anchored = salvaged.anchor == Some(anchor) || is_claimed;
         let may_differ = salvaged.anchor.is_none() || compacted_to > Offset::ZERO;
-        let records = self.without_removed_head(&salvaged.records, start);
+        let records = self.without_removed_head(&salvaged.records, survey).unwrap_or_else(|| salvaged.records.clone());
         let (mut after, mut is_complete) = (first, true);
         for batch in Batches::new(&records) {
             let (header, batch) = batch.ok()?;
@@ -104,19 +104,15 @@ impl Hole {
         (bytes > 0).then(|| Patch { from: self.offsets.start, first, records, to })
     }
 
-    /// An earlier repair may have cut deleted batches off the segment's head, which the source still has. So this drops batches
-    /// below the log start offset until the rest fits.
-    fn without_removed_head(&self, records: &Bytes, start: Offset) -> Bytes {
-        let mut rest = records.clone();
-        while self.bytes.start == 0
-            && !self.is_at_end
-            && rest.len() > self.bytes.len()
-            && let Some(Ok((header, batch))) = Batches::new(&rest).next()
-            && header.next_offset() <= start
-        {
-            rest = rest.slice(batch.len()..);
-        }
-        rest
+    /// An earlier repair may have cut deleted batches off the segment's head, which the source still has. So this takes the last
+    /// batches if they have the hole's size, and all others are below the log start offset. With compaction, that size proves nothing.
+    fn without_removed_head(&self, records: &Bytes, survey: &Survey) -> Option<Bytes> {
+        let is_compacted = survey.is_compacted || survey.compacted_to > Offset::ZERO;
+        let surplus =
+            records.len().checked_sub(self.bytes.len()).filter(|_| self.bytes.start == 0 && !self.is_at_end)?;
+        let deleted = Batches::new(records).flatten().take_while(|(header, _)| header.next_offset() <= survey.start);
+        let removed = deleted.fold(0, |bytes, (_, batch)| if bytes < surplus { bytes + batch.len() } else { bytes });
+        (!is_compacted && removed == surplus).then(|| records.slice(surplus..))
     }
 }
 

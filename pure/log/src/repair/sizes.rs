@@ -53,7 +53,7 @@ impl Survey {
     /// size for damage. It therefore lacks the sizes that the repair has changed, or retention and compaction before a crash.
     #[must_use]
     pub fn repaired_list(&self, list: SegmentList) -> SegmentList {
-        types::mark!("repair-after-outdated-list", !self.outdated_sizes.is_empty());
+        types::mark!("repair-after-outdated-list", self.tail.is_none() && !self.outdated_sizes.is_empty());
         let mut list = list.repaired();
         let outdated = list.0.iter_mut().filter(|it| self.outdated_sizes.binary_search(&it.base).is_ok());
         outdated.for_each(|listed| listed.bytes = None);

@@ -234,8 +234,8 @@ impl Survey {
         let continues = |header: Header| {
             header.base_offset > last
                 || known == Some(header.leader_epoch)
-                // Only the epoch differs, which may be what is damaged here.
-                || self.last.is_some_and(|it| (it.offset, it.crc) == (header.base_offset, header.crc))
+                // This log's last batch, whose epoch may be damaged. A producer's retry of it would have a later epoch.
+                || self.last.is_some_and(|it| it.epoch > header.leader_epoch && Anchor { epoch: it.epoch, ..Anchor::of(&header) } == it)
                 || (is_lost || self.may_be_stale) && known < Some(header.leader_epoch)
         };
         salvaged.start_offset > last || Header::parse(&salvaged.records).is_ok_and(continues)
@@ -384,24 +384,29 @@ impl<D: Disk> Surveyor<'_, D> {
             return Some(order::unexpected_epoch(base_offset, leader_epoch));
         }
         let (end, Evidence { summary, is_only_replica, .. }) = (found.header.next_offset(), self.audit.evidence);
-        let hole = self.open_hole(segment).map(|hole| hole.bytes.clone());
-        if let Some(bytes) = hole.clone().filter(|_| !is_only_replica)
-            && walk.header_at(found.end()).is_ok_and(|next| next.header.base_offset > end)
-            && walk.claimed(bytes).exceeds(after..base_offset)
+        let hole = self.open_hole(segment).map(|hole| (hole.bytes.clone(), hole.offsets.start));
+        // The offsets that a lowered batch takes from the hole are missing behind it.
+        if let Some((bytes, start)) = hole.clone().filter(|_| !is_only_replica)
+            && let Some(next) = walk.header_at(found.end()).ok().filter(|next| next.header.base_offset > end)
+            && (1..=next.header.base_offset.minus(end))
+                .contains(&(walk.claimed(bytes).records - base_offset.minus(start)))
         {
             return Some(format!("the base offset {base_offset} of a batch leaves no room for the damaged ones"));
         }
-        if !is_unbounded || base_offset <= after || summary.is_some_and(|it| it.end == end) {
+        if base_offset <= after || summary.is_some_and(|it| it.end == end) {
             return None;
         }
         let is_followed = walk.header_at(found.end()).is_ok();
         let is_sound = if self.survey.is_compacted || is_only_replica {
             // Gaps are normal here, or a false alarm would cost records. So only a gap before the last batch is suspect.
-            self.is_open() || is_followed
+            !is_unbounded || self.is_open() || is_followed
+        } else if !is_unbounded && (walk.ends_with(found) || is_followed && hole.is_none()) {
+            // The end of the segment or the next batch confirms it.
+            true
         } else {
             // The next batch may have the same flipped bit, so it alone does not overrule the headers in a hole.
             let is_sound = is_followed && walk.continues_in_order(found, hole.is_some())
-                || hole.map_or(self.is_open(), |bytes| walk.claimed(bytes).can_hold(after..base_offset));
+                || hole.map_or(self.is_open(), |(bytes, _)| walk.claimed(bytes).can_hold(after..base_offset));
             types::mark!("raised-base-offset-behind-damage", !is_sound && self.is_open());
             is_sound
         };

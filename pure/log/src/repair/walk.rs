@@ -52,17 +52,12 @@ pub(crate) enum Part {
 pub(crate) struct Claimed {
     /// Absent if its checksum matches. Its base offset or epoch is then what is wrong, or a lost write has brought it back.
     pub last: Option<Found>,
-    records: i64,
+    pub records: i64,
     /// Those that belong to none of the headers.
     illegible_bytes: usize,
 }
 
 impl Claimed {
-    /// Whether the headers count more records than `gap` has offsets.
-    pub fn exceeds(&self, gap: Range<Offset>) -> bool {
-        self.records > gap.end.minus(gap.start)
-    }
-
     /// Whether these bytes can hold the offsets of `gap`, in a log that compaction has not changed.
     pub fn can_hold(&self, gap: Range<Offset>) -> bool {
         let ends_there = |last: &Found| last.header.base_offset == gap.end.plus(-i64::from(last.header.record_count));
@@ -140,8 +135,10 @@ impl<'a, F: DiskFile> Walk<'a, F> {
     /// The batch at `position`, if it is complete and its checksum matches.
     pub fn batch_at(&mut self, position: u32) -> Result<Found, String> {
         let found = self.header_at(position)?;
-        let is_last = found.end() == self.length;
-        if found.header.size_bytes() > PLAUSIBLE_BYTES_MAX && !is_last && self.parse(found.end()).is_err() {
+        if found.header.size_bytes() > PLAUSIBLE_BYTES_MAX
+            && !self.ends_with(&found)
+            && self.parse(found.end()).is_err()
+        {
             return Err("the length of a batch is implausible".to_owned());
         }
         if !record::crc_matches(self.bytes_of(&found)) {
@@ -165,6 +162,10 @@ impl<'a, F: DiskFile> Walk<'a, F> {
             (position, end) = (next.end(), next.header.next_offset());
         }
         true
+    }
+
+    pub fn ends_with(&self, found: &Found) -> bool {
+        found.end() == self.length
     }
 
     /// It recognizes only the headers whose record count fits their offsets.

@@ -10,6 +10,7 @@ use client::admin::{AdminRequest, DescribeQuorum, Quorum};
 use client::{Admin, Options, Target};
 use std::collections::BTreeMap;
 use types::{Instant, LeaderEpoch, NodeId, Now, PartitionIndex, Rng};
+use wire::elect_leaders_request::TopicPartitions;
 use wire::{
     ElectLeadersRequest, ListGroupsRequest, ListGroupsResponse, MetadataRequest, MetadataResponse, Request, Response,
 };
@@ -17,7 +18,7 @@ use wire::{
 const TIMEOUT_MS: u64 = 1000;
 /// How long a partition stays leaderless without faults before the operator triggers an unclean election. A restarted
 /// broker may have to wait for its previous session of 9 s to expire.
-const LEADERLESS_MS: u64 = 12_000;
+pub(crate) const LEADERLESS_MS: u64 = 12_000;
 /// The shortest pause between two polls after the random faults have ended.
 const HEALING_PACE_MS: u64 = 200;
 /// The unclean election type of ElectLeaders.
@@ -37,6 +38,8 @@ pub struct Inspector {
     loses_disks: bool,
     /// Since when some partition has been leaderless after the faults ended.
     leaderless_since: Option<Instant>,
+    /// Those partitions, except any that wait for a repair.
+    leaderless: Vec<TopicPartitions>,
 }
 
 impl Inspector {
@@ -52,6 +55,7 @@ impl Inspector {
             pace_ms: 50,
             loses_disks: false,
             leaderless_since: None,
+            leaderless: Vec::new(),
         }
     }
 
@@ -71,8 +75,9 @@ impl Inspector {
         self.host.engine.cluster.want_all(now.at, true);
         if self.loses_disks && self.leaderless_since.is_some_and(|since| now.at >= since.plus_ms(LEADERLESS_MS)) {
             self.leaderless_since = None;
-            let any = ElectLeadersRequest { election_type: UNCLEAN, topic_partitions: None, ..Default::default() };
-            self.host.engine.send(now.at, Target::Controller, any, TIMEOUT_MS);
+            let topic_partitions = (!self.oracle.borrow().awaiting_repair.is_empty()).then(|| self.leaderless.clone());
+            let elect = ElectLeadersRequest { election_type: UNCLEAN, topic_partitions, ..Default::default() };
+            self.host.engine.send(now.at, Target::Controller, elect, TIMEOUT_MS);
         }
         for node in self.nodes.clone() {
             if self.in_flight.values().any(|(target, _)| *target == node) {
@@ -116,6 +121,7 @@ impl Inspector {
         for other in self.nodes.iter().filter(|other| !response.brokers.iter().any(|known| known.node_id == other.0)) {
             problems.push(format!("broker {other} is missing"));
         }
+        self.leaderless.clear();
         for topic in &response.topics {
             let name = topic.name.clone().unwrap_or_default();
             for partition in &topic.partitions {
@@ -123,6 +129,9 @@ impl Inspector {
                 if partition.leader_id >= 0 {
                     let (epoch, leader) = (LeaderEpoch(partition.leader_epoch), NodeId(partition.leader_id));
                     oracle.led(topic.topic_id, &topic_partition, epoch, leader);
+                } else if !oracle.awaiting_repair.contains(&format!("{name}-{}", topic_partition.1)) {
+                    let partitions = vec![partition.partition_index];
+                    self.leaderless.push(TopicPartitions { topic: name.clone(), partitions, ..Default::default() });
                 }
                 // Healing needs a broker without a replica (docs/scaling.md).
                 if oracle.lost_broker.is_none() {
@@ -144,10 +153,8 @@ impl Inspector {
                 }
             }
         }
-        let is_leaderless =
-            response.topics.iter().flat_map(|topic| &topic.partitions).any(|partition| partition.leader_id < 0);
         let since = self.leaderless_since.unwrap_or(sent_at);
-        self.leaderless_since = (is_leaderless && oracle.is_healing && !oracle.awaits_repair).then_some(since);
+        self.leaderless_since = (!self.leaderless.is_empty() && oracle.is_healing).then_some(since);
         oracle.views.insert((node, "metadata"), (sent_at, problems));
     }
 

@@ -56,6 +56,7 @@ pub use auditor::Auditor;
 pub use copier::Copier;
 pub use finalizer::Finalizer;
 pub use inspector::Inspector;
+pub(crate) use inspector::LEADERLESS_MS;
 pub use member::{GroupMember, Recipe};
 pub use metadata_migrator::MetadataMigrator;
 pub use mover::Mover;

@@ -6,7 +6,7 @@ use crate::scenario::Sim;
 use log::MemoryDisk;
 use metadata::{Image, Partition};
 use std::collections::BTreeSet;
-use types::PartitionIndex;
+use types::{Offset, PartitionIndex};
 
 /// Fails the seed if a problem remains at the end of the time for recovery.
 pub(super) fn expect_none(world: &Sim, problems: &[String]) {
@@ -40,14 +40,19 @@ pub(super) fn state_in(image: &Image, name: &str) -> Option<Partition> {
     image.topic_by_name(topic)?.partition(PartitionIndex(index.parse().ok()?)).cloned()
 }
 
+/// The offset that a checkpoint file has for the partition `name`.
+pub(super) fn checkpointed(name: &str, checkpoint: &[u8]) -> Option<Offset> {
+    let (topic, index) = name.rsplit_once('-')?;
+    let offset = |line: &str| line.strip_prefix(&format!("{topic} {index} "))?.parse().ok();
+    String::from_utf8_lossy(checkpoint).lines().find_map(offset).map(Offset)
+}
+
 /// What a file says about the partition `name`. A batch is `position:offsets@epoch`, with `!` if its checksum does not match.
 fn describe(name: &str, path: &str, bytes: &[u8]) -> Option<String> {
     let text = String::from_utf8_lossy(bytes);
     if directory(path) != name {
-        let (topic, index) = name.rsplit_once('-')?;
         let is_checkpoint = directory(path).is_empty() && path.ends_with("-checkpoint");
-        let offset = text.lines().find_map(|line| line.strip_prefix(&format!("{topic} {index} ")));
-        return offset.filter(|_| is_checkpoint).map(str::to_owned);
+        return checkpointed(name, bytes).filter(|_| is_checkpoint).map(|offset| offset.to_string());
     }
     if !path.ends_with(".log") {
         return path.ends_with("-checkpoint").then(|| Vec::from_iter(text.lines().skip(2)).join(", "));

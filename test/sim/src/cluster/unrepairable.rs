@@ -8,8 +8,9 @@
 
 use super::damage::Flip;
 use super::flips::{Flips, batches, directory};
-use super::replica_dump::{expect_none, newest_state, state_in};
+use super::replica_dump::{checkpointed, expect_none, newest_state, state_in};
 use super::{Cluster, OFFSETS, RECOVERY_MS, TRANSACTIONS, node};
+use crate::actors::LEADERLESS_MS;
 use crate::scenario::Sim;
 use log::MemoryDisk;
 use record::Header;
@@ -18,7 +19,7 @@ use types::Offset;
 /// How long an election waits for the repair of a damaged replica that has more records than the others.
 const REPAIR_WAIT_MS: u64 = 30_000;
 /// The disks are examined this long after the faults, before the operator of a lost disk would elect uncleanly.
-const EXAMINATION_MS: u64 = 11_000;
+const EXAMINATION_MS: u64 = LEADERLESS_MS - 1_000;
 
 /// Why no other replica can replace a damaged batch.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -64,13 +65,13 @@ impl Cluster {
             !problem.contains(" has leader ")
                 || blocking.iter().any(|(flip, _)| problem.contains(&format!(" {} ", name(flip))))
         };
-        self.scenario.oracle.borrow_mut().awaits_repair = true;
+        self.scenario.oracle.borrow_mut().awaiting_repair = blocking.iter().map(|(flip, _)| name(flip)).collect();
         let mut problems = self.await_health(world, RECOVERY_MS - EXAMINATION_MS);
         problems.retain(|problem| !is_excused(problem));
         expect_none(world, &problems);
         let problems = self.await_health(world, REPAIR_WAIT_MS);
-        self.scenario.oracle.borrow_mut().awaits_repair = false;
-        blocking.retain(|(flip, _)| is_leaderless(&problems, flip));
+        self.scenario.oracle.borrow_mut().awaiting_repair.clear();
+        blocking.retain(|(flip, _)| is_leaderless(&problems, flip) && flip.remains());
         blocking.retain(|(flip, obstacle)| match obstacle {
             Obstacle::OnlyCopy => may_be_committed(world, flips, flip) == Some(true),
             Obstacle::CompactedDifferently => true,
@@ -117,16 +118,33 @@ impl Cluster {
 fn may_be_committed(world: &Sim, flips: &Flips, flip: &Flip) -> Option<bool> {
     let name = directory(&flip.path);
     let state = newest_state(world, name)?;
-    let others = world.processes.iter().enumerate().filter(|(process, _)| *process != flips.victim);
-    match Vec::from_iter(others.filter(|(process, _)| state.counts_on(node(*process))))[..] {
+    let own = restored_log(flips, flip);
+    let damaged = &own.iter().find(|it| it.place == (flip.path.clone(), flip.position))?.header;
+    let others = || world.processes.iter().enumerate().filter(|(process, _)| *process != flips.victim);
+    if others().any(|(_, it)| has_committed_another(&it.program.disks, name, damaged)) {
+        return Some(false);
+    }
+    match Vec::from_iter(others().filter(|(process, _)| state.counts_on(node(*process))))[..] {
         [] => Some(true),
         [(_, only)] => {
             let at_start = state_in(only.first_shard()?.first_image.as_ref()?, name)?;
-            let is_continued = continues(&restored_log(flips, flip), &log_of(&only.program.disks, name));
+            let other = log_of(&only.program.disks, name);
+            let is_shared = |last: &Batch| !has_ended_or_diverged(&own, &last.header);
+            let is_continued =
+                continues(&own, &other) && end_of(&other) <= damaged.base_offset && other.last().is_none_or(is_shared);
             Some(is_continued && only.ends() > 0 && at_start.leader_epoch == state.leader_epoch)
         }
         _ => Some(false),
     }
+}
+
+/// Whether a replica has a batch of another epoch in the place of `batch`, below its checkpointed high watermark.
+fn has_committed_another(disks: &[MemoryDisk], name: &str, batch: &Header) -> bool {
+    let checkpoints =
+        disks.iter().flat_map(MemoryDisk::files).filter(|(path, _)| path == "replication-offset-checkpoint");
+    let high_watermark = checkpoints.filter_map(|(_, bytes)| checkpointed(name, &bytes)).max();
+    let log = log_of(disks, name);
+    end_of(&log).min(high_watermark.unwrap_or_default()) > batch.base_offset && has_ended_or_diverged(&log, batch)
 }
 
 /// The damaged replica's batches without the flips.

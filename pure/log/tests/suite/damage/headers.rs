@@ -124,6 +124,28 @@ fn a_raised_base_offset_beside_other_damage_does_not_move_the_end_offset() {
 }
 
 #[test]
+fn a_raised_base_offset_before_an_illegible_header_is_damage_in_a_sealed_segment() {
+    let check = |flips: &[Flip], expected: &str| assert_eq!(surveyed(&flipped(&[0; 14], flips), 0), expected);
+    check(&[(2, BASE_OFFSET, 4), (3, MAGIC, 1)], "end 14 in epoch 0, holes [2..4]");
+    check(&[(1, VALUE, 1), (2, BASE_OFFSET, 4), (3, MAGIC, 1)], "end 14 in epoch 0, holes [1..4]");
+}
+
+#[test]
+fn a_later_epoch_in_a_synced_and_committed_last_batch_is_found_after_a_power_loss() {
+    let mut writer = written(&[0; 3]);
+    writer.sync();
+    let synced = Checkpoint::of(&writer.log, false);
+    let evidence = Evidence { is_only_replica: false, committed_offset: Some(Offset(3)), ..synced.evidence };
+    let checkpoint = Checkpoint { evidence, ..synced };
+    for compact in [false, true] {
+        let config = || Config { cleanup: Cleanup { delete: true, compact }, ..config() };
+        let recover =
+            |flips: &[Flip]| checkpoint.recover(&disk_with(&flipped(&[0; 3], flips)), config(), Trust::PowerLost);
+        assert!(recover(&[]).is_ok() && recover(&[(2, EPOCH, 2)]).is_err(), "compact={compact}");
+    }
+}
+
+#[test]
 fn a_lowered_base_offset_behind_a_hole_belongs_to_the_hole() {
     // Offset 3 becomes 2, and 7 becomes 5 or 6.
     let check = |flips: &[Flip], expected: &str| assert_eq!(surveyed(&flipped(&[0; 10], flips), 0), expected);
@@ -145,6 +167,12 @@ fn a_source_with_more_deleted_batches_fills_a_hole_at_the_head_of_a_segment() {
     let survey = step(Action::Survey);
     let wanted = survey.hole_after(Offset::ZERO).unwrap();
     let patch = survey.accept(&wanted, &salvage(&source, &wanted)).expect("the source has the damaged batches");
+    // With compaction, other batches could have that size.
+    let compacted = Config { cleanup: Cleanup { delete: true, compact: true }, ..config() };
+    let recovery = checkpoint.recovery(&disk, compacted, Trust::Killed);
+    let other =
+        Step { recovery, evidence: checkpoint.evidence, fingerprints: checkpoint.list.clone(), action: Action::Survey };
+    assert!(other.run().unwrap().survey.accept(&wanted, &salvage(&source, &wanted)).is_none());
     assert_eq!(report(&step(Action::Patch(survey, patch))), "end 8 in epoch 0, holes []");
     assert_eq!(files(&disk)[FIRST], files(&source.disk)[FIRST][removed..]);
 }
