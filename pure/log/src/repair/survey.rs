@@ -406,7 +406,8 @@ impl<D: Disk> Surveyor<'_, D> {
         } else {
             // The next batch may have the same flipped bit, so it alone does not overrule the headers in a hole.
             let is_sound = is_followed && walk.continues_in_order(found, hole.is_some())
-                || hole.map_or(self.is_open(), |(bytes, _)| walk.claimed(bytes).can_hold(after..base_offset));
+                || hole.map_or(self.is_open(), |(bytes, _)| walk.claimed(bytes).can_hold(after..base_offset))
+                    && !walk.is_overlapped(found, after);
             types::mark!("raised-base-offset-behind-damage", !is_sound && self.is_open());
             is_sound
         };

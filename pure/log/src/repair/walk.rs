@@ -164,6 +164,14 @@ impl<'a, F: DiskFile> Walk<'a, F> {
         true
     }
 
+    /// Whether the next batch that passes its checksum, behind any damage, begins between `after` and the end of `found`.
+    pub fn is_overlapped(&mut self, found: &Found, after: Offset) -> bool {
+        let reached = std::mem::replace(&mut self.place.after, after);
+        let next = if self.continues_at(found.end()) { found.end() } else { self.next_intact(found.end()) };
+        self.place.after = reached;
+        self.header_at(next).is_ok_and(|next| next.header.base_offset < found.header.next_offset())
+    }
+
     pub fn ends_with(&self, found: &Found) -> bool {
         found.end() == self.length
     }

@@ -128,6 +128,9 @@ fn a_raised_base_offset_before_an_illegible_header_is_damage_in_a_sealed_segment
     let check = |flips: &[Flip], expected: &str| assert_eq!(surveyed(&flipped(&[0; 14], flips), 0), expected);
     check(&[(2, BASE_OFFSET, 4), (3, MAGIC, 1)], "end 14 in epoch 0, holes [2..4]");
     check(&[(1, VALUE, 1), (2, BASE_OFFSET, 4), (3, MAGIC, 1)], "end 14 in epoch 0, holes [1..4]");
+    // The illegible bytes before it could hold the skipped offsets, but the next intact batch has them.
+    check(&[(1, LENGTH, 16), (2, BASE_OFFSET, 4), (3, MAGIC, 1)], "end 14 in epoch 0, holes [1..4]");
+    check(&[(1, LAST_OFFSET_DELTA, 1), (2, BASE_OFFSET, 4), (3, MAGIC, 1)], "end 14 in epoch 0, holes [1..4]");
 }
 
 #[test]
