@@ -156,6 +156,8 @@ const LONG: Tier = Tier {
         r#""$BIN"/../release/vltava-sim --seeds 0..1000"#,
         r#""$BIN"/../release/vltava-sim --kind calm,kill,power,full,bad,cluster,exact,zookeeper,rights,kafka,sasl,schemas,memory,local,groups,tiered,combined,balancer,liveness --seconds 400"#,
         r#""$BIN"/../release/vltava-sim --kind combined --count 2000"#,
+        r#""$BIN"/../release/vltava-sim --kind damage --count 1000"#,
+        r#""$BIN"/../release/vltava-sim --kind headers --count 1000"#,
         r#""$BIN"/../release/vltava-sim --kind liveness --count 2000"#,
         r#""$BIN"/../release/vltava-sim --kind mirror --count 2000"#,
         "cargo xtask planted",
