@@ -133,8 +133,8 @@ impl<D: Disk> Replica<D> {
     }
 
     /// Whether the leader continues this log, as it was loaded, with an earlier epoch than that of its last batch. The leader has
-    /// verified its own batch, so the epoch in this log is damaged (F20). The divergence check misses that if the partition has
-    /// had the wrong epoch, and no fetch could ever succeed.
+    /// verified its own batch or has just written it (F17), so the epoch in this log is damaged (F20). The divergence check misses
+    /// that if the partition has had the wrong epoch, and no fetch could ever succeed.
     #[must_use]
     pub fn is_contradicted(&self, fetched: &[u8]) -> bool {
         let as_loaded =

@@ -38,6 +38,8 @@ pub struct Survey {
     /// From `leader-epoch-checkpoint` and the segment list, and known as far as the summary confirms them.
     pub(super) stored_epochs: KnownEpochs,
     pub(super) is_compacted: bool,
+    /// Gaps in the offsets are normal, or this is an only replica, where a false alarm would cost records.
+    accepts_gaps: bool,
     /// The files belong to another topic, partition or history, so none of their records counts.
     pub(super) is_foreign: bool,
     /// They may be an older copy, whose last records were never committed.
@@ -62,6 +64,7 @@ impl Survey {
             end: start,
             required_end,
             is_compacted: recovery.config.cleanup.compact,
+            accepts_gaps: recovery.config.cleanup.compact || evidence.is_only_replica,
             ..Survey::default()
         };
         if !recovery.disk.exists(&recovery.identity.folder) {
@@ -149,7 +152,10 @@ impl Survey {
     /// Whether records are lost at unknown offsets, so that only a new copy is certain to have them.
     #[must_use]
     pub fn has_unlocated_damage(&self) -> bool {
+        // No other replica confirms the batch behind a hole among deleted records. If its base offset is too low, a gap follows.
+        let is_deleted = |hole: &Hole| !hole.bytes.is_empty() && hole.offsets.end <= self.start;
         self.has_unlocated_damage
+            || !self.accepts_gaps && self.compacted_to > self.start && self.holes.iter().any(is_deleted)
     }
 
     /// Whether the last records may be uncommitted ones of an older copy, although they are below the high watermark.
@@ -234,11 +240,17 @@ impl Survey {
         let continues = |header: Header| {
             header.base_offset > last
                 || known == Some(header.leader_epoch)
-                // This log's last batch, whose epoch may be damaged. A producer's retry of it would have a later epoch.
-                || self.last.is_some_and(|it| it.epoch > header.leader_epoch && Anchor { epoch: it.epoch, ..Anchor::of(&header) } == it)
+                || self.last.is_some_and(|last| self.has_raised_epoch(last, &header))
                 || (is_lost || self.may_be_stale) && known < Some(header.leader_epoch)
         };
         salvaged.start_offset > last || Header::parse(&salvaged.records).is_ok_and(continues)
+    }
+
+    /// Whether this log's `last` batch is the leader's, apart from a damaged epoch. A producer's retry in another history looks the
+    /// same, so the batch before it must be from the leader's epoch.
+    fn has_raised_epoch(&self, last: Anchor, leaders: &Header) -> bool {
+        Anchor { epoch: last.epoch, ..Anchor::of(leaders) } == last
+            && self.epochs.at(last.offset.plus(-1)) == Some(leaders.leader_epoch)
     }
 
     /// The other replicas have deleted the records below `start`.
@@ -396,18 +408,17 @@ impl<D: Disk> Surveyor<'_, D> {
         if base_offset <= after || summary.is_some_and(|it| it.end == end) {
             return None;
         }
-        let is_followed = walk.header_at(found.end()).is_ok();
-        let is_sound = if self.survey.is_compacted || is_only_replica {
-            // Gaps are normal here, or a false alarm would cost records. So only a gap before the last batch is suspect.
+        let (is_followed, has_gaps) = (walk.header_at(found.end()).is_ok(), self.survey.compacted_to > Offset::ZERO);
+        let is_sound = if self.survey.accepts_gaps {
+            // Only a gap before the last batch is suspect.
             !is_unbounded || self.is_open() || is_followed
-        } else if !is_unbounded && (walk.ends_with(found) || is_followed && hole.is_none()) {
-            // The end of the segment or the next batch confirms it.
+        } else if !is_unbounded && (has_gaps || walk.ends_with(found) || is_followed && hole.is_none()) {
+            // The topic was compacted once, or the walk has compared this batch with the next one or the segment's end.
             true
         } else {
             // The next batch may have the same flipped bit, so it alone does not overrule the headers in a hole.
             let is_sound = is_followed && walk.continues_in_order(found, hole.is_some())
-                || hole.map_or(self.is_open(), |(bytes, _)| walk.claimed(bytes).can_hold(after..base_offset))
-                    && !walk.is_overlapped(found, after);
+                || hole.map_or(self.is_open(), |(bytes, _)| walk.can_hold(bytes, after, found));
             types::mark!("raised-base-offset-behind-damage", !is_sound && self.is_open());
             is_sound
         };

@@ -57,17 +57,6 @@ pub(crate) struct Claimed {
     illegible_bytes: usize,
 }
 
-impl Claimed {
-    /// Whether these bytes can hold the offsets of `gap`, in a log that compaction has not changed.
-    pub fn can_hold(&self, gap: Range<Offset>) -> bool {
-        let ends_there = |last: &Found| last.header.base_offset == gap.end.plus(-i64::from(last.header.record_count));
-        // A record may contain a batch, so there can be more records than offsets.
-        let unexplained = usize::try_from(gap.end.minus(gap.start) - self.records).unwrap_or(0);
-        self.last.as_ref().is_some_and(ends_there)
-            || unexplained <= self.illegible_bytes.saturating_mul(RECORDS_PER_BYTE_MAX)
-    }
-}
-
 pub(crate) struct Walk<'a, F> {
     file: &'a F,
     length: u32,
@@ -164,12 +153,30 @@ impl<'a, F: DiskFile> Walk<'a, F> {
         true
     }
 
-    /// Whether the next batch that passes its checksum, behind any damage, begins between `after` and the end of `found`.
-    pub fn is_overlapped(&mut self, found: &Found, after: Offset) -> bool {
+    /// Whether the damaged `bytes` can hold the offsets from `after` to the batch `found`, in a log that compaction has not
+    /// changed. Illegible bytes could hold almost any number, so they count only if the next intact batch does not have those offsets.
+    pub fn can_hold(&mut self, bytes: Range<u32>, after: Offset, found: &Found) -> bool {
+        let (claimed, base) = (self.claimed(bytes), found.header.base_offset);
+        // A record may contain a batch, so there can be more records than offsets.
+        let unexplained = usize::try_from(base.minus(after) - claimed.records).unwrap_or(0);
+        // A damaged base offset could overflow if it were added to.
+        let ends_there = |last: Found| last.header.base_offset == base.plus(-i64::from(last.header.record_count));
+        if unexplained == 0 || claimed.last.is_some_and(ends_there) {
+            return true;
+        }
+        unexplained <= claimed.illegible_bytes.saturating_mul(RECORDS_PER_BYTE_MAX) && !self.is_overlapped(found, after)
+    }
+
+    /// Whether the next intact batch, behind any damage, begins between `after` and the end of `found`.
+    fn is_overlapped(&mut self, found: &Found, after: Offset) -> bool {
         let reached = std::mem::replace(&mut self.place.after, after);
         let next = if self.continues_at(found.end()) { found.end() } else { self.next_intact(found.end()) };
         self.place.after = reached;
-        self.header_at(next).is_ok_and(|next| next.header.base_offset < found.header.next_offset())
+        // No header follows a batch that a record contains.
+        self.header_at(next).is_ok_and(|next| {
+            next.header.base_offset < found.header.next_offset()
+                && (self.ends_with(&next) || self.parse(next.end()).is_ok())
+        })
     }
 
     pub fn ends_with(&self, found: &Found) -> bool {

@@ -159,6 +159,37 @@ fn a_lowered_base_offset_behind_a_hole_belongs_to_the_hole() {
 }
 
 #[test]
+fn a_lowered_base_offset_among_deleted_records_does_not_pass_for_compaction() {
+    let has_lost_records = |flips: &[Flip]| {
+        let checkpoint = Checkpoint { start_offset: Offset(3), ..checkpoint() };
+        let disk = disk_with(&flipped(&[0; 10], flips));
+        step_with((&checkpoint, Trust::Killed), &disk, 0, Action::Survey).has_unlocated_damage()
+    };
+    assert!(has_lost_records(&[(2, MAGIC, 1), (3, BASE_OFFSET, 1)]));
+    assert!(!has_lost_records(&[(1, MAGIC, 1)]));
+}
+
+#[test]
+fn a_later_base_offset_does_not_overrule_a_batch_that_the_hole_before_it_confirms() {
+    // Offset 7 becomes 5.
+    let files = flipped(&[0; 8], &[(4, VALUE, 1), (6, MAGIC, 1), (7, BASE_OFFSET, 2)]);
+    assert_eq!(surveyed(&files, 0), "end 6 in epoch 0, holes [4..5]");
+}
+
+#[test]
+fn a_leader_with_the_same_last_batch_covers_a_log_only_after_the_same_history() {
+    let source = written(&[0, 0, 1, 1]);
+    let is_covered = |epochs: &[i32]| {
+        let survey = step(&disk_with(&flipped(epochs, &[])), 3, Action::Survey);
+        let wanted = survey.last_committed(Offset(4)).unwrap();
+        survey.is_covered(&wanted, &salvage(&source, &wanted))
+    };
+    assert!(is_covered(&[0, 0, 1, 3]));
+    assert!(!is_covered(&[0, 0, 3, 3]));
+    assert!(!is_covered(&[0, 0, 0, 3]));
+}
+
+#[test]
 fn a_source_with_more_deleted_batches_fills_a_hole_at_the_head_of_a_segment() {
     // An earlier repair has removed offsets 0 to 2, and the log starts at 4.
     let mut all = flipped(&[0; 8], &[(3, VALUE, 1), (4, VALUE, 1)]);
