@@ -85,10 +85,13 @@ fn an_unfit_node_runs_for_election_only_after_a_delay() {
     let (mut log, mut nodes) = start();
     log.set_unfit(true);
     settle(&mut log, &mut nodes);
-    assert!(!nodes.contains_key("/controller"));
-    let at = log.next_wake().expect("it runs later");
-    log.handle(Now { at, ..Now::default() }, Input::Wake);
-    settle(&mut log, &mut nodes);
+    // A node's first attempt only finds out that `MARK` exists. Each attempt is delayed.
+    for _ in 0..2 {
+        assert!(!nodes.contains_key("/controller"));
+        let at = log.next_wake().expect("it runs later");
+        log.handle(Now { at, ..Now::default() }, Input::Wake);
+        settle(&mut log, &mut nodes);
+    }
     assert!(nodes.contains_key("/controller"));
 }
 
