@@ -62,6 +62,7 @@ pub(crate) mod verify;
 
 use crate::discard::Permit;
 use crate::epochs::Epochs;
+use crate::segment::list::Digest;
 use crate::segment::scan::Found;
 use crate::segment::{PartitionDir, log_path, order, rewritten};
 use crate::state::Verification;
@@ -289,8 +290,14 @@ impl<D: Disk> Recovery<D> {
         }
         let is_wrong =
             stored.is_none() || audit.summary().map_or(Ok(false), |summary| log.has_wrong_epochs(&summary))?;
+        // The digests are current after a clean shutdown. A repair ignores the segments below the log start offset.
+        let digest_of = audit.digests(self, &Epochs::default());
+        let is_checked = |base| {
+            let is_retained = audit.list.get(base).is_some_and(|listed| listed.end > self.start_offset);
+            audit.is_repairable() && audit.certainty == Certainty::Exact && is_retained
+        };
         if is_wrong
-            && log.rebuild_epochs()?
+            && log.rebuild_epochs(|base| if is_checked(base) { digest_of(base) } else { Digest::default() })?
             && let Some(summary) = audit.summary().filter(|it| log.must_have_epochs_of(it, audit))
             && !summary.confirms(&log.epochs)
         {

@@ -5,11 +5,11 @@
 
 use crate::producers::read_marker;
 use crate::read::timestamps::read_batch;
-use crate::recovery::audit::Audit;
+use crate::recovery::audit::{self, Audit};
 use crate::recovery::cases::{Certainty, Verdict};
 use crate::recovery::summary::{aborted_digest, times_digest};
 use crate::segment::batches::BatchReader;
-use crate::segment::list::Listed;
+use crate::segment::list::{Digest, Listed};
 use crate::segment::scan::Found;
 use crate::segment::{PartitionDir, Segment, log_path, txn_index};
 use crate::{Disk, DiskFile, Error, Log, Open, Report, Summary, names};
@@ -49,16 +49,20 @@ impl<D: Disk> Log<D> {
 
     /// Rebuilds the leader epochs from the batches. Of the present ones, only those that the batches confirm remain. Returns
     /// whether the offsets have no gap, in which an epoch may have begun.
-    pub(crate) fn rebuild_epochs(&mut self) -> Result<bool, Error> {
+    ///
+    /// No checksum covers the epoch of a batch, so this fails if a segment's headers do not have the digest that is `expected`.
+    pub(crate) fn rebuild_epochs(&mut self, expected: impl Fn(Offset) -> Digest) -> Result<bool, Error> {
         let mut is_exact = true;
         let dir = PartitionDir { disk: &self.disk, path: &self.identity.folder };
         self.epochs.mark_unconfirmed(Offset(i64::MIN));
         let mut after = self.segments.first().map_or(self.start, |segment| segment.base);
         for segment in self.segments.iter().filter(|segment| segment.bytes > 0) {
             let file = dir.open(segment.base, names::LOG, Open::Read)?;
-            let mut scan = segment.scan(&file, 0);
+            let (mut scan, mut digest, expected) = (segment.scan(&file, 0), Digest::default(), expected(segment.base));
             while let Some(found) = scan.next().map_err(|stop| stop.into_error(|| log_path(dir, segment.base)))? {
                 let header = &found.header;
+                let checked = digest.extend_to(expected, found.position, header);
+                checked.map_err(|why| audit::loss(dir, segment.base, 0, &why))?;
                 self.epochs.observe(header.leader_epoch, after, header.base_offset);
                 is_exact &= header.base_offset == after;
                 after = header.next_offset();

@@ -34,6 +34,8 @@ pub(super) struct Hole {
     pub anchor: Option<Anchor>,
     /// The last damaged batch whose header is legible. It stands in for the anchor if a source's log ends before that.
     pub claimed: Option<Anchor>,
+    /// The offset after the last records of its segment that compaction may have removed.
+    pub compacted_to: Offset,
     pub neighbors: Neighbors,
     /// By how much the file has shrunk, if the segment list shows it.
     pub lost_bytes: usize,

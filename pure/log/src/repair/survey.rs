@@ -38,8 +38,6 @@ pub struct Survey {
     /// From `leader-epoch-checkpoint` and the segment list, and known as far as the summary confirms them.
     pub(super) stored_epochs: KnownEpochs,
     pub(super) is_compacted: bool,
-    /// Gaps in the offsets are normal, or this is an only replica, where a false alarm would cost records.
-    accepts_gaps: bool,
     /// The files belong to another topic, partition or history, so none of their records counts.
     pub(super) is_foreign: bool,
     /// They may be an older copy, whose last records were never committed.
@@ -64,7 +62,6 @@ impl Survey {
             end: start,
             required_end,
             is_compacted: recovery.config.cleanup.compact,
-            accepts_gaps: recovery.config.cleanup.compact || evidence.is_only_replica,
             ..Survey::default()
         };
         if !recovery.disk.exists(&recovery.identity.folder) {
@@ -152,10 +149,10 @@ impl Survey {
     /// Whether records are lost at unknown offsets, so that only a new copy is certain to have them.
     #[must_use]
     pub fn has_unlocated_damage(&self) -> bool {
-        // No other replica confirms the batch behind a hole among deleted records. If its base offset is too low, a gap follows.
-        let is_deleted = |hole: &Hole| !hole.bytes.is_empty() && hole.offsets.end <= self.start;
-        self.has_unlocated_damage
-            || !self.accepts_gaps && self.compacted_to > self.start && self.holes.iter().any(is_deleted)
+        // A hole among deleted records is cut out instead of filled, so the segment's digest can never be verified again. Nothing
+        // then shows whether compaction has left a gap in that segment, or a lowered base offset that deletes a retained batch.
+        let may_hide_records = |hole: &Hole| (hole.offsets.end..hole.compacted_to).contains(&self.start);
+        self.has_unlocated_damage || self.holes.iter().any(may_hide_records)
     }
 
     /// Whether the last records may be uncommitted ones of an older copy, although they are below the high watermark.
@@ -284,7 +281,13 @@ impl<D: Disk> Surveyor<'_, D> {
             if !self.is_open() {
                 self.survey.end = self.survey.end.max(*base);
             }
-            if !self.walk(*base, segments.get(at + 1).copied(), digest_of(*base))? {
+            let continues = self.walk(*base, segments.get(at + 1).copied(), digest_of(*base))?;
+            // A false alarm would cost an only replica its records.
+            if !self.audit.evidence.is_only_replica {
+                let holes = self.survey.holes.iter_mut().rev().take_while(|hole| hole.segment >= *base);
+                holes.filter(|hole| !hole.bytes.is_empty()).for_each(|it| it.compacted_to = self.survey.compacted_to);
+            }
+            if !continues {
                 break;
             }
         }
@@ -409,8 +412,8 @@ impl<D: Disk> Surveyor<'_, D> {
             return None;
         }
         let (is_followed, has_gaps) = (walk.header_at(found.end()).is_ok(), self.survey.compacted_to > Offset::ZERO);
-        let is_sound = if self.survey.accepts_gaps {
-            // Only a gap before the last batch is suspect.
+        let is_sound = if self.survey.is_compacted || is_only_replica {
+            // Gaps are normal here, or a false alarm would cost records. So only a gap before the last batch is suspect.
             !is_unbounded || self.is_open() || is_followed
         } else if !is_unbounded && (has_gaps || walk.ends_with(found) || is_followed && hole.is_none()) {
             // The topic was compacted once, or the walk has compared this batch with the next one or the segment's end.
@@ -469,6 +472,7 @@ impl<D: Disk> Surveyor<'_, D> {
             offsets,
             anchor: None,
             claimed: None,
+            compacted_to: Offset::ZERO,
             neighbors,
             lost_bytes: 0,
         });

@@ -42,6 +42,14 @@ fn flipped(epochs: &[i32], flips: &[Flip]) -> Files {
     files
 }
 
+/// Keeps the batches with these `indexes` in the segment at `path`, as compaction would.
+fn thinned(mut files: Files, path: &str, indexes: &[usize]) -> Files {
+    let segment = files.get_mut(path).unwrap();
+    let batches = Vec::from_iter(segment.chunks(batch_bytes(segment)));
+    *segment = indexes.iter().flat_map(|index| batches[*index]).copied().collect();
+    files
+}
+
 /// That of a replicated log before its first append, so it confirms no offset and no epoch.
 fn checkpoint() -> Checkpoint {
     let empty = Checkpoint::of(&Writer::new(1).log, false);
@@ -160,13 +168,45 @@ fn a_lowered_base_offset_behind_a_hole_belongs_to_the_hole() {
 
 #[test]
 fn a_lowered_base_offset_among_deleted_records_does_not_pass_for_compaction() {
-    let has_lost_records = |flips: &[Flip]| {
-        let checkpoint = Checkpoint { start_offset: Offset(3), ..checkpoint() };
-        let disk = disk_with(&flipped(&[0; 10], flips));
-        step_with((&checkpoint, Trust::Killed), &disk, 0, Action::Survey).has_unlocated_damage()
+    for compact in [false, true] {
+        let has_lost_records = |files: Files, start: i64| {
+            let checkpoint = Checkpoint { start_offset: Offset(start), ..checkpoint() };
+            let config = Config { cleanup: Cleanup { delete: true, compact }, ..config() };
+            let recovery = checkpoint.recovery(&disk_with(&files), config, Trust::Killed);
+            let Checkpoint { evidence, list: fingerprints, .. } = checkpoint;
+            let step = Step { recovery, evidence, fingerprints, action: Action::Survey };
+            step.run().unwrap().survey.has_unlocated_damage()
+        };
+        let damaged = |flips: &[Flip]| flipped(&[0; 20], flips);
+        assert!(has_lost_records(damaged(&[(2, MAGIC, 1), (3, BASE_OFFSET, 1)]), 3), "compact={compact}");
+        assert!(!has_lost_records(damaged(&[(1, MAGIC, 1)]), 3), "compact={compact}");
+        // Offset 6 becomes 4, within a gap that compaction has left.
+        let files = thinned(damaged(&[(1, MAGIC, 1), (6, BASE_OFFSET, 2)]), FIRST, &[0, 1, 2, 3, 6, 7]);
+        assert!(has_lost_records(files, 6), "compact={compact}");
+        // The next segment has its own digest.
+        let files = damaged(&[(1, MAGIC, 1)]);
+        let second = files.keys().filter(|path| path.ends_with(".log")).nth(1).unwrap().clone();
+        assert!(!has_lost_records(thinned(files, &second, &[0, 2, 3, 4, 5, 6, 7]), 3), "compact={compact}");
+    }
+}
+
+#[test]
+fn a_flipped_epoch_in_a_compacted_log_is_found_although_the_epoch_checkpoint_is_missing() {
+    let epochs = [1, 1, 1];
+    let mut writer = written(&epochs);
+    writer.sync();
+    let closed = Checkpoint::of(&writer.log, true);
+    let evidence = Evidence { is_only_replica: false, committed_offset: Some(Offset(3)), ..closed.evidence };
+    let checkpoint = Checkpoint { evidence, ..closed };
+    let recover = |flips: &[Flip]| {
+        let mut files = flipped(&epochs, flips);
+        files.remove(EPOCH_CHECKPOINT).unwrap();
+        let config = Config { cleanup: Cleanup { delete: true, compact: true }, ..config() };
+        checkpoint.recover(&disk_with(&files), config, Trust::Stopped).map(drop)
     };
-    assert!(has_lost_records(&[(2, MAGIC, 1), (3, BASE_OFFSET, 1)]));
-    assert!(!has_lost_records(&[(1, MAGIC, 1)]));
+    recover(&[]).unwrap();
+    let error = recover(&[(2, EPOCH, 2)]).unwrap_err().to_string();
+    assert!(error.contains("its batches are not those that were written"), "{error}");
 }
 
 #[test]
@@ -242,10 +282,7 @@ fn an_intact_last_batch_counts_although_the_damaged_one_contains_a_header() {
 
 #[test]
 fn gaps_in_a_log_that_is_no_longer_compacted_are_no_damage() {
-    let mut files = flipped(&[0; 8], &[]);
-    let segment = files.get_mut(FIRST).unwrap();
-    let batches = Vec::from_iter(segment.chunks(batch_bytes(segment)));
-    *segment = [0, 2, 4, 6, 7].map(|offset| batches[offset]).concat();
+    let files = thinned(flipped(&[0; 8], &[]), FIRST, &[0, 2, 4, 6, 7]);
     assert_eq!(surveyed(&files, 0), "end 8 in epoch 0, holes []");
 }
 
