@@ -68,14 +68,20 @@ impl Hole {
     /// `first` is the hole's first offset, unless the records before it are given up.
     pub fn accept(&self, salvaged: &Salvaged, first: Offset, survey: &Survey) -> Option<Patch> {
         let (anchor, &Survey { start, compacted_to, .. }) = (self.anchor?, survey);
-        if self.neighbors.contradict(salvaged.neighbors) {
+        let is_stored = |it: Anchor| survey.stored_epochs.all.at(it.offset) == Some(it.epoch);
+        // A source that has missed the anchor's epoch continues with a deposed leader's batches. It counts as ending before them.
+        let has_diverged = is_stored(anchor) && salvaged.anchor.is_some_and(|it| it.epoch < anchor.epoch);
+        let (source_anchor, neighbors) = match has_diverged {
+            true => (None, Neighbors { after: 0, ..salvaged.neighbors }),
+            false => (salvaged.anchor, salvaged.neighbors),
+        };
+        if self.neighbors.contradict(neighbors) {
             return None;
         }
-        let is_stored = |it: Anchor| survey.stored_epochs.all.at(it.offset) == Some(it.epoch);
         let last = Batches::new(&salvaged.records).flatten().last().map(|(header, _)| Anchor::of(&header));
-        let is_claimed = salvaged.anchor.is_none() && last.is_some() && last == self.claimed;
-        let is_anchored = salvaged.anchor == Some(anchor) || is_claimed;
-        let may_differ = salvaged.anchor.is_none() || compacted_to > Offset::ZERO;
+        let is_claimed = source_anchor.is_none() && last.is_some() && last == self.claimed;
+        let is_anchored = source_anchor == Some(anchor) || is_claimed;
+        let may_differ = source_anchor.is_none() || compacted_to > Offset::ZERO;
         let records = self.without_removed_head(&salvaged.records, survey).unwrap_or_else(|| salvaged.records.clone());
         let (mut after, mut is_complete) = (first, true);
         for batch in Batches::new(&records) {
@@ -103,6 +109,7 @@ impl Hole {
             false => return None,
         };
         types::mark!("hole-filled-without-anchor", bytes > 0 && salvaged.anchor.is_none());
+        types::mark!("hole-filled-from-diverged-source", bytes > 0 && has_diverged);
         (bytes > 0).then(|| Patch { from: self.offsets.start, first, records, to })
     }
 

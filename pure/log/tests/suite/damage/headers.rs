@@ -361,6 +361,24 @@ fn a_source_that_ends_before_the_anchor_fills_a_hole_only_with_the_damaged_batch
 }
 
 #[test]
+fn a_source_with_a_deposed_leaders_tail_fills_a_hole_only_with_the_batches_that_both_logs_share() {
+    let epochs = [0, 0, 0, 0, 1, 1];
+    let repaired = |offset: usize| {
+        let mut source = written(&epochs[..4]);
+        source.update(2, 5);
+        source.update(2, 5);
+        let disk = disk_with(&flipped(&epochs, &[(offset, MAGIC, 1)]));
+        let survey = step(&disk, 1, Action::Survey);
+        let wanted = survey.hole_after(Offset::ZERO).unwrap();
+        let patch = survey.accept(&wanted, &salvage(&source, &wanted))?;
+        step(&disk, 1, Action::Patch(survey, patch));
+        files(&disk).remove(FIRST)
+    };
+    assert_eq!(repaired(3), flipped(&epochs, &[]).remove(FIRST));
+    assert_eq!(repaired(4), None);
+}
+
+#[test]
 fn a_survey_learns_the_epochs_of_the_batches_that_fill_its_holes() {
     let epochs = [0, 0, 2, 3, 3, 3];
     let (source, disk) = (written(&epochs), disk_with(&flipped(&epochs, &[0, 2, 3].map(|at| (at, VALUE, 1)))));
