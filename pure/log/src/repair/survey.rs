@@ -47,6 +47,7 @@ pub struct Survey {
     pub(super) outdated_sizes: Vec<Offset>,
     /// It had a hole or a damaged tail when it was taken.
     has_findings: bool,
+    first_hole: Option<Offset>,
 }
 
 impl Survey {
@@ -108,6 +109,7 @@ impl Survey {
         let has_shrunk = evidence.summary.is_some_and(|summary| summary.is_interrupted && survey.end < summary.end);
         survey.has_findings = !survey.holes.is_empty() || has_shrunk;
         survey.holes.truncate(unanchored);
+        survey.first_hole = survey.holes.first().map(|hole| hole.offsets.start);
         survey.compare_sizes(&audit);
         Ok(survey)
     }
@@ -144,6 +146,12 @@ impl Survey {
     #[must_use]
     pub fn has_findings(&self) -> bool {
         self.has_findings || self.has_unlocated_damage || self.lacks_tail()
+    }
+
+    /// Where the first hole began when the survey was taken, even if it has been filled since.
+    #[must_use]
+    pub fn first_hole(&self) -> Option<Offset> {
+        self.first_hole
     }
 
     /// Whether records are lost at unknown offsets, so that only a new copy is certain to have them.

@@ -45,8 +45,15 @@ use types::{ErrorCode, Instant, LeaderEpoch, Offset, TopicPartition};
 /// The most jobs and requests at a time. Each may hold a few megabytes.
 const RUNNING_MAX: usize = 4;
 const RETRY_MS: u64 = 1_000;
-/// A replica that fails again this soon after a repair that found nothing has not been repaired.
+/// A replica that fails again this soon after a repair without effect has not been repaired.
 const RELAPSE_MS: u64 = 600_000;
+
+struct LastRepair {
+    at: Instant,
+    /// How many repairs in a row had no effect: they found nothing, or filled the same hole as the one before.
+    relapses: u32,
+    filled_hole: Option<Offset>,
+}
 
 #[derive(Default)]
 pub(super) struct Repairs {
@@ -58,8 +65,7 @@ pub(super) struct Repairs {
     /// The number of jobs and requests, including those of repairs that have ended.
     running: usize,
     requests: Vec<PeerRequest>,
-    /// When each replica was last repaired, and how many repairs in a row found nothing.
-    history: BTreeMap<TopicPartition, (Instant, u32)>,
+    history: BTreeMap<TopicPartition, LastRepair>,
     retry_at: Option<Instant>,
 }
 
@@ -127,10 +133,10 @@ impl Replicas {
                 earlier.as_ref().map_or(self.directories[row.directory].last_run.trust, |it| it.trust)
             }
         };
-        let relapses = self.repairs.history.get(&partition).filter(|(at, _)| now.ms_since(*at) < RELAPSE_MS);
+        let last = self.repairs.history.get(&partition).filter(|last| now.ms_since(last.at) < RELAPSE_MS);
         let attempts = earlier
             .as_ref()
-            .map_or(relapses.map_or(0, |(_, count)| *count), |it| it.plan.attempts + u32::from(!it.is_unrepaired()));
+            .map_or(last.map_or(0, |last| last.relapses), |it| it.plan.attempts + u32::from(!it.is_unrepaired()));
         let leader_epoch = context.image.partition(partition).map_or(LeaderEpoch::NONE, |state| state.leader_epoch);
         let repair = Box::new(Repair {
             plan: Plan::new(origin, now, leader_epoch, attempts),
@@ -164,8 +170,13 @@ impl Replicas {
                     || plan.survey.as_ref().is_some_and(Survey::has_findings)
             }
         };
-        let relapses = if has_cause { 0 } else { plan.attempts + 1 };
-        self.repairs.history.insert(partition, (context.now.at, relapses));
+        let is_filled = *stage == Stage::Loading(Ending::Repaired);
+        let filled_hole = plan.survey.as_ref().and_then(Survey::first_hole).filter(|_| is_filled);
+        let is_repeated = filled_hole.is_some()
+            && self.repairs.history.get(&partition).is_some_and(|it| it.filled_hole == filled_hole);
+        types::mark!("same-hole-filled-repeatedly", is_repeated && plan.attempts > 0);
+        let relapses = if has_cause && !is_repeated { 0 } else { plan.attempts + 1 };
+        self.repairs.history.insert(partition, LastRepair { at: context.now.at, relapses, filled_hole });
         context.checkpoint_soon();
         let (level, outcome) = match stage {
             Stage::Loading(Ending::Rebuilt) => {
