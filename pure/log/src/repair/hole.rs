@@ -81,7 +81,8 @@ impl Hole {
         let last = Batches::new(&salvaged.records).flatten().last().map(|(header, _)| Anchor::of(&header));
         let is_claimed = source_anchor.is_none() && last.is_some() && last == self.claimed;
         let is_anchored = source_anchor == Some(anchor) || is_claimed;
-        let may_differ = source_anchor.is_none() || compacted_to > Offset::ZERO;
+        // Compaction may have rewritten the anchor in either log.
+        let may_differ = source_anchor.is_none() || survey.is_compacted || compacted_to > Offset::ZERO;
         let records = self.without_removed_head(&salvaged.records, survey).unwrap_or_else(|| salvaged.records.clone());
         let (mut after, mut is_complete) = (first, true);
         for batch in Batches::new(&records) {
@@ -109,6 +110,10 @@ impl Hole {
             false => return None,
         };
         types::mark!("hole-filled-without-anchor", bytes > 0 && salvaged.anchor.is_none());
+        types::mark!(
+            "hole-filled-beside-rewritten-anchor",
+            bytes > 0 && source_anchor.is_some() && !is_anchored && compacted_to == Offset::ZERO
+        );
         types::mark!("hole-filled-from-diverged-source", bytes > 0 && has_diverged);
         (bytes > 0).then(|| Patch { from: self.offsets.start, first, records, to })
     }
