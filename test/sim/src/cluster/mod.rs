@@ -12,6 +12,7 @@ mod directories;
 mod disks;
 mod exactly_once;
 mod failover;
+mod flapping;
 mod flips;
 mod groups;
 mod idle;
@@ -707,7 +708,11 @@ impl Cluster {
 
     /// `left_ms` is what remains of `RECOVERY_MS`.
     fn expect_health(&self, world: &mut Sim, left_ms: u64) {
-        let problems = self.await_health(world, left_ms);
+        let mut problems = self.await_health(world, left_ms);
+        if let Some(quiet_ms) = flapping::explaining_quiet_ms(world, &problems) {
+            types::mark!("flapping-broker-delays-health");
+            problems = self.await_health(world, quiet_ms);
+        }
         replica_dump::expect_none(world, &problems);
     }
 

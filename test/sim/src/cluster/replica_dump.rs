@@ -31,8 +31,12 @@ fn print(world: &Sim, problems: &[String]) {
 
 /// The state of the partition with the directory `name`, in the newest metadata of any running node.
 pub(super) fn newest_state(world: &Sim, name: &str) -> Option<Partition> {
-    let images = world.processes.iter().filter_map(|it| Some(it.first_shard()?.shard().image()));
-    state_in(images.max_by_key(|image| image.offset)?, name)
+    state_in(newest_image(world)?, name)
+}
+
+pub(super) fn newest_image(world: &Sim) -> Option<&Image> {
+    let images = world.processes.iter().filter_map(|it| Some(&**it.first_shard()?.shard().image()));
+    images.max_by_key(|image| image.offset)
 }
 
 pub(super) fn state_in(image: &Image, name: &str) -> Option<Partition> {
