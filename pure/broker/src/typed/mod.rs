@@ -128,6 +128,12 @@ impl<D: Disk> Shard<D> {
         self.inner.membership.follows_controller()
     }
 
+    /// The active controller, if this shard knows of one.
+    #[must_use]
+    pub fn controller(&self) -> Option<types::NodeId> {
+        self.inner.membership.controller()
+    }
+
     /// The time of the last input, corrected if the other nodes contradict this one's clock.
     #[must_use]
     pub fn cluster_time(&self) -> types::Timestamp {

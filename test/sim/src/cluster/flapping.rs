@@ -1,21 +1,49 @@
 //! A broker that is demoted again soon after its return stays out of the ISRs for a doubled quiet period, which a new controller
-//! starts again. That can outlast the time for recovery, so the cluster gets one more such period if nothing else is wrong.
+//! starts again. That can outlast the time for recovery, so the cluster may finish that period if nothing else is wrong.
 
+use super::RECOVERY_MS;
 use super::replica_dump::{newest_image, state_in};
 use crate::scenario::Sim;
 use metadata::condition::Policy;
 use metadata::config::Settings;
+use std::cell::Cell;
+use types::{Instant, NodeId};
 
-/// The prolonged quiet period of a broker whose absence from the ISRs is all that `problems` report.
-pub(super) fn explaining_quiet_ms(world: &Sim, problems: &[String]) -> Option<u64> {
-    let image = newest_image(world).filter(|_| !problems.is_empty())?;
-    let node = image.demoted_nodes().find(|node| image.lags(*node))?;
-    let lacks_only_node = |problem: &String| {
-        let name = problem.split_once(" has leader ").and_then(|(before, _)| before.rsplit(' ').next());
-        name.and_then(|name| state_in(image, name)).is_some_and(|state| {
-            state.leader.is_some() && state.replicas.iter().filter(|it| !state.isr.contains(it)).eq([&node])
-        })
-    };
-    let quiet_ms = image.demotion(node)?.quiet_ms;
-    (quiet_ms > Policy::of(&Settings::default()).quiet_ms && problems.iter().all(lacks_only_node)).then_some(quiet_ms)
+/// For the last reports of its delays to expire, and for the broker to rejoin the ISRs.
+const RETURN_MS: u64 = 5_000;
+/// A demoted broker must rejoin a smaller ISR. No topic here has a higher `min.insync.replicas`.
+const ISR_MIN: usize = 2;
+
+#[derive(Default)]
+pub(super) struct Flapping {
+    /// The active controller, and when it was first seen.
+    controller: Cell<Option<(NodeId, Instant)>>,
+}
+
+impl Flapping {
+    pub fn watch_controller(&self, world: &Sim) {
+        let shards = world.processes.iter().filter_map(|it| Some(it.first_shard()?.shard()));
+        if let Some(controller) = shards.max_by_key(|it| it.image().offset).and_then(|it| it.controller())
+            && self.controller.get().is_none_or(|(known, _)| known != controller)
+        {
+            self.controller.set(Some((controller, world.now().at)));
+        }
+    }
+
+    /// What remains of the prolonged quiet period of a broker whose absence from the ISRs is all that `problems` report. Call it
+    /// `RECOVERY_MS` after the last fault.
+    pub fn remaining_ms(&self, world: &Sim, problems: &[String]) -> Option<u64> {
+        let image = newest_image(world).filter(|_| !problems.is_empty())?;
+        let node = image.demoted_nodes().find(|node| image.lags(*node))?;
+        let lacks_only_node = |problem: &String| {
+            let name = problem.split_once(" has leader ").and_then(|(before, _)| before.rsplit(' ').next());
+            name.and_then(|name| state_in(image, name)).is_some_and(|state| {
+                state.isr.len() >= ISR_MIN && state.replicas.iter().filter(|it| !state.isr.contains(it)).eq([&node])
+            })
+        };
+        let (quiet_ms, (_, elected_at)) = (image.demotion(node)?.quiet_ms, self.controller.get()?);
+        let is_explained = quiet_ms > Policy::of(&Settings::default()).quiet_ms && problems.iter().all(lacks_only_node);
+        let elapsed_ms = world.now().at.ms_since(elected_at).min(RECOVERY_MS);
+        (quiet_ms + RETURN_MS).checked_sub(elapsed_ms).filter(|_| is_explained)
+    }
 }

@@ -122,6 +122,7 @@ struct Cluster {
     directories: Directories,
     damage: Option<Damage>,
     flips: Option<Flips>,
+    flapping: flapping::Flapping,
     undelete: Undelete,
     overlaps: Overlaps,
     shape: Shape,
@@ -196,6 +197,7 @@ impl Cluster {
             directories,
             damage: None,
             flips: None,
+            flapping: flapping::Flapping::default(),
             undelete: Undelete::default(),
             overlaps: Overlaps::default(),
             shape: Shape::default(),
@@ -709,9 +711,9 @@ impl Cluster {
     /// `left_ms` is what remains of `RECOVERY_MS`.
     fn expect_health(&self, world: &mut Sim, left_ms: u64) {
         let mut problems = self.await_health(world, left_ms);
-        if let Some(quiet_ms) = flapping::explaining_quiet_ms(world, &problems) {
+        if let Some(remaining_ms) = self.flapping.remaining_ms(world, &problems) {
             types::mark!("flapping-broker-delays-health");
-            problems = self.await_health(world, quiet_ms);
+            problems = self.await_health(world, remaining_ms);
         }
         replica_dump::expect_none(world, &problems);
     }
@@ -723,6 +725,7 @@ impl Cluster {
             world.run(world.now().at.plus_ms(200));
             // A controlled shutdown may have just completed.
             self.boot_all(world);
+            self.flapping.watch_controller(world);
             let problems = self.problems(world);
             if problems.is_empty() || world.now().at >= since.plus_ms(limit_ms) {
                 return problems;
