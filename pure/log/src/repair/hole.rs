@@ -34,7 +34,7 @@ pub(super) struct Hole {
     pub anchor: Option<Anchor>,
     /// The last damaged batch whose header is legible. It stands in for the anchor if a source's log ends before that.
     pub claimed: Option<Anchor>,
-    /// The offset after the last records of its segment that compaction may have removed.
+    /// The survey's `compacted_to` at the end of its segment. It stays 0 in an only replica, and if the hole has no bytes.
     pub compacted_to: Offset,
     pub neighbors: Neighbors,
     /// By how much the file has shrunk, if the segment list shows it.
@@ -68,9 +68,15 @@ impl Hole {
     /// `first` is the hole's first offset, unless the records before it are given up.
     pub fn accept(&self, salvaged: &Salvaged, first: Offset, survey: &Survey) -> Option<Patch> {
         let (anchor, &Survey { start, compacted_to, .. }) = (self.anchor?, survey);
-        let is_stored = |it: Anchor| survey.stored_epochs.all.at(it.offset) == Some(it.epoch);
-        // A source that has missed the anchor's epoch continues with a deposed leader's batches. It counts as ending before them.
-        let has_diverged = is_stored(anchor) && salvaged.anchor.is_some_and(|it| it.epoch < anchor.epoch);
+        let is_stored = |it: Anchor| {
+            it.offset >= survey.doubted_epochs_end && survey.stored_epochs.all.at(it.offset) == Some(it.epoch)
+        };
+        let last = Batches::new(&salvaged.records).flatten().last().map(|(header, _)| Anchor::of(&header));
+        // A source that has missed the anchor's epoch continues with a deposed leader's batches. It counts as ending before the
+        // anchor if the summary or the last damaged header shows that the two logs diverge only there.
+        let is_shared = survey.stored_epochs.offsets.contains(&anchor.offset)
+            || last == self.claimed && last.is_some_and(is_stored);
+        let has_diverged = is_shared && is_stored(anchor) && salvaged.anchor.is_some_and(|it| it.epoch < anchor.epoch);
         let (source_anchor, neighbors) = match has_diverged {
             true => (None, Neighbors { after: 0, ..salvaged.neighbors }),
             false => (salvaged.anchor, salvaged.neighbors),
@@ -78,7 +84,6 @@ impl Hole {
         if self.neighbors.contradict(neighbors) {
             return None;
         }
-        let last = Batches::new(&salvaged.records).flatten().last().map(|(header, _)| Anchor::of(&header));
         let is_claimed = source_anchor.is_none() && last.is_some() && last == self.claimed;
         let is_anchored = source_anchor == Some(anchor) || is_claimed;
         // Compaction may have rewritten the anchor in either log.

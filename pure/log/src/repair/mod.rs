@@ -9,8 +9,8 @@
 //! # Invariant
 //!
 //! A hole is filled only with batches that are shown to be this log's own (`hole`): their checksums match, the source has the same
-//! batches on both sides, and compaction cannot have made a difference. Whatever is replaced or removed is quarantined first. Each
-//! step leaves files that the next survey understands, so a crash needs no marker.
+//! batches on both sides or got them from the same leader, and compaction cannot have made a difference. Whatever is replaced or
+//! removed is quarantined first. Each step leaves files that the next survey understands, so a crash needs no marker.
 //!
 //! # Steps
 //!

@@ -37,6 +37,8 @@ pub struct Survey {
     pub(super) epochs: Epochs,
     /// From `leader-epoch-checkpoint` and the segment list, and known as far as the summary confirms them.
     pub(super) stored_epochs: KnownEpochs,
+    /// Below this offset, the summary contradicts `stored_epochs`, so the file may be damaged.
+    pub(super) doubted_epochs_end: Offset,
     pub(super) is_compacted: bool,
     /// The files belong to another topic, partition or history, so none of their records counts.
     pub(super) is_foreign: bool,
@@ -78,7 +80,9 @@ impl Survey {
         let confirms = |epochs: &Epochs| evidence.summary.is_some_and(|it| it.confirms(epochs));
         let (is_stored_current, stored_max) = (confirms(&stored), stored.latest().unwrap_or(LeaderEpoch::NONE));
         let audit = Audit::new(recovery, (evidence, list), &contents, None)?;
-        let confirmed = audit.confirmed_epochs(recovery.trust, &stored).filter(|_| !evidence.is_only_replica);
+        let confirmed = audit.confirmed_epochs(recovery.trust, &stored);
+        survey.doubted_epochs_end = evidence.summary.filter(|_| confirmed.is_none()).map_or(Offset::ZERO, |it| it.end);
+        let confirmed = confirmed.filter(|_| !evidence.is_only_replica);
         // A truncation may have replaced the uncommitted batches, and a power loss may have undone the entry of their epoch. If the
         // segment still has its listed size, a batch with an unexpected epoch counts as damaged. A false positive loses only
         // unsynced batches of a log that is damaged anyway (F1).
@@ -252,10 +256,10 @@ impl Survey {
     }
 
     /// Whether this log's `last` batch is the leader's, apart from a damaged epoch. A producer's retry in another history looks the
-    /// same, so the batch before it must be from the leader's epoch.
+    /// same, so the batch before it, if there is one, must be from the leader's epoch.
     fn has_raised_epoch(&self, last: Anchor, leaders: &Header) -> bool {
         Anchor { epoch: last.epoch, ..Anchor::of(leaders) } == last
-            && self.epochs.at(last.offset.plus(-1)) == Some(leaders.leader_epoch)
+            && (last.offset <= self.start || self.epochs.at(last.offset.plus(-1)) == Some(leaders.leader_epoch))
     }
 
     /// The other replicas have deleted the records below `start`.

@@ -80,6 +80,10 @@ impl Repairs {
         self.unreadable.remove(&partition);
         self.history.remove(&partition);
     }
+
+    fn recent(&self, partition: TopicPartition, now: Instant) -> Option<&LastRepair> {
+        self.history.get(&partition).filter(|last| now.ms_since(last.at) < RELAPSE_MS)
+    }
 }
 
 impl Replicas {
@@ -133,7 +137,7 @@ impl Replicas {
                 earlier.as_ref().map_or(self.directories[row.directory].last_run.trust, |it| it.trust)
             }
         };
-        let last = self.repairs.history.get(&partition).filter(|last| now.ms_since(last.at) < RELAPSE_MS);
+        let last = self.repairs.recent(partition, now);
         let attempts = earlier
             .as_ref()
             .map_or(last.map_or(0, |last| last.relapses), |it| it.plan.attempts + u32::from(!it.is_unrepaired()));
@@ -172,8 +176,8 @@ impl Replicas {
         };
         let is_filled = *stage == Stage::Loading(Ending::Repaired);
         let filled_hole = plan.survey.as_ref().and_then(Survey::first_hole).filter(|_| is_filled);
-        let is_repeated = filled_hole.is_some()
-            && self.repairs.history.get(&partition).is_some_and(|it| it.filled_hole == filled_hole);
+        let last = self.repairs.recent(partition, context.now.at);
+        let is_repeated = filled_hole.is_some() && last.is_some_and(|last| last.filled_hole == filled_hole);
         types::mark!("same-hole-filled-repeatedly", is_repeated && plan.attempts > 0);
         let relapses = if has_cause && !is_repeated { 0 } else { plan.attempts + 1 };
         self.repairs.history.insert(partition, LastRepair { at: context.now.at, relapses, filled_hole });

@@ -227,6 +227,7 @@ fn a_leader_with_the_same_last_batch_covers_a_log_only_after_the_same_history() 
     assert!(is_covered(&[0, 0, 1, 3]));
     assert!(!is_covered(&[0, 0, 3, 3]));
     assert!(!is_covered(&[0, 0, 0, 3]));
+    assert!(is_covered(&[1]));
 }
 
 #[test]
@@ -363,19 +364,34 @@ fn a_source_that_ends_before_the_anchor_fills_a_hole_only_with_the_damaged_batch
 #[test]
 fn a_source_with_a_deposed_leaders_tail_fills_a_hole_only_with_the_batches_that_both_logs_share() {
     let epochs = [0, 0, 0, 0, 1, 1];
-    let repaired = |offset: usize| {
+    let repaired = |offset: usize, epoch_checkpoint: &str| {
         let mut source = written(&epochs[..4]);
-        source.update(2, 5);
-        source.update(2, 5);
-        let disk = disk_with(&flipped(&epochs, &[(offset, MAGIC, 1)]));
+        source.update(2, 3);
+        let mut damaged = flipped(&epochs, &[(offset, VALUE, 1)]);
+        damaged.insert(EPOCH_CHECKPOINT.to_owned(), epoch_checkpoint.into());
+        let disk = disk_with(&damaged);
         let survey = step(&disk, 1, Action::Survey);
         let wanted = survey.hole_after(Offset::ZERO).unwrap();
         let patch = survey.accept(&wanted, &salvage(&source, &wanted))?;
         step(&disk, 1, Action::Patch(survey, patch));
         files(&disk).remove(FIRST)
     };
-    assert_eq!(repaired(3), flipped(&epochs, &[]).remove(FIRST));
-    assert_eq!(repaired(4), None);
+    let (intact, damaged) = ("0\n2\n0 0\n1 4\n", "0\n2\n0 0\n1 5\n");
+    assert_eq!(repaired(3, intact), flipped(&epochs, &[]).remove(FIRST));
+    assert_eq!((repaired(4, intact), repaired(4, damaged)), (None, None));
+}
+
+#[test]
+fn an_epoch_checkpoint_that_the_summary_contradicts_does_not_vouch_for_a_source() {
+    let epochs = [0, 0, 0, 0, 1, 1];
+    let mut source = written(&epochs[..4]);
+    source.update(1, 3);
+    let mut damaged = flipped(&epochs, &[(4, MAGIC, 1)]);
+    damaged.insert(EPOCH_CHECKPOINT.to_owned(), "0\n2\n0 0\n1 5\n".into());
+    let checkpoint = committed_checkpoint(&epochs, 6);
+    let survey = step_with((&checkpoint, Trust::Killed), &disk_with(&damaged), 1, Action::Survey);
+    let wanted = survey.hole_after(Offset::ZERO).unwrap();
+    assert!(survey.accept(&wanted, &salvage(&source, &wanted)).is_none());
 }
 
 #[test]
