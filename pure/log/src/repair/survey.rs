@@ -420,11 +420,16 @@ impl<D: Disk> Surveyor<'_, D> {
         {
             return Some(format!("the base offset {base_offset} of a batch leaves no room for the damaged ones"));
         }
-        if base_offset <= after || summary.is_some_and(|it| it.end == end) {
+        if base_offset <= after {
             return None;
         }
         let (is_followed, has_gaps) = (walk.header_at(found.end()).is_ok(), self.survey.compacted_to > Offset::ZERO);
-        let is_sound = if self.survey.is_compacted || is_only_replica {
+        let is_sound = if !is_only_replica && !is_followed && hole.is_none() && walk.is_overlapped(found, after) {
+            types::mark!("gap-overlapped-behind-damage");
+            false
+        } else if summary.is_some_and(|it| it.end == end) {
+            true
+        } else if self.survey.is_compacted || is_only_replica {
             // Gaps are normal here, or a false alarm would cost records. So only a gap before the last batch is suspect.
             !is_unbounded || self.is_open() || is_followed
         } else if !is_unbounded && (has_gaps || walk.ends_with(found) || is_followed && hole.is_none()) {

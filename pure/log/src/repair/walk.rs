@@ -168,7 +168,7 @@ impl<'a, F: DiskFile> Walk<'a, F> {
     }
 
     /// Whether the next intact batch, behind any damage, begins between `after` and the end of `found`.
-    fn is_overlapped(&mut self, found: &Found, after: Offset) -> bool {
+    pub fn is_overlapped(&mut self, found: &Found, after: Offset) -> bool {
         let reached = std::mem::replace(&mut self.place.after, after);
         let next = if self.continues_at(found.end()) { found.end() } else { self.next_intact(found.end()) };
         self.place.after = reached;
