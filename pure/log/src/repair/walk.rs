@@ -192,13 +192,25 @@ impl<'a, F: DiskFile> Walk<'a, F> {
             else {
                 continue;
             };
-            claimed.illegible_bytes += (position as usize).saturating_sub(covered_to);
+            claimed.illegible_bytes += self.illegible_bytes(claimed.last, covered_to, position);
             claimed.records += i64::from(header.record_count);
             (claimed.last, covered_to) = (Some(Found { position, header }), position as usize + header.size_bytes());
         }
-        claimed.illegible_bytes += (bytes.end as usize).saturating_sub(covered_to);
+        claimed.illegible_bytes += self.illegible_bytes(claimed.last, covered_to, bytes.end);
         claimed.last = claimed.last.filter(|last| self.batch_at(last.position).is_err());
         claimed
+    }
+
+    /// How many bytes lie between `covered_to` and `end`, unless its checksum shows that `last` has them, and a wrong length.
+    fn illegible_bytes(&mut self, last: Option<Found>, covered_to: usize, end: u32) -> usize {
+        let bytes = (end as usize).saturating_sub(covered_to);
+        let is_whole = |last: Found| {
+            let size = (end - last.position) as usize;
+            (HEADER_BYTES..=PLAUSIBLE_BYTES_MAX).contains(&size) && record::crc_matches(self.read(last.position, size))
+        };
+        let is_shortened = bytes > 0 && last.is_some_and(is_whole);
+        types::mark!("checksum-corrects-a-length", is_shortened);
+        if is_shortened { 0 } else { bytes }
     }
 
     /// That of the segment at `base`, as far as its batches are intact.

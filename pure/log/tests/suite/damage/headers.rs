@@ -149,6 +149,15 @@ fn a_raised_base_offset_is_damage_although_its_batch_ends_at_the_checkpointed_en
 }
 
 #[test]
+fn a_shortened_length_leaves_no_room_for_a_raised_base_offset() {
+    let length = u8::try_from(batch_bytes(&flipped(&[0], &[])[FIRST]) - 12).unwrap();
+    let lowest_bit = 1 << length.trailing_zeros();
+    // Offset 4 becomes 12.
+    let files = flipped(&[0; 5], &[(3, LENGTH, lowest_bit), (4, BASE_OFFSET, 8)]);
+    assert_eq!(surveyed(&files, 0), "end 3 in epoch 0, holes []");
+}
+
+#[test]
 fn a_later_epoch_in_a_synced_and_committed_last_batch_is_found_after_a_power_loss() {
     let mut writer = written(&[0; 3]);
     writer.sync();
