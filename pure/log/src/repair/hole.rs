@@ -72,11 +72,11 @@ impl Hole {
             it.offset >= survey.doubted_epochs_end && survey.stored_epochs.all.at(it.offset) == Some(it.epoch)
         };
         let last = Batches::new(&salvaged.records).flatten().last().map(|(header, _)| Anchor::of(&header));
-        // A source that has missed the anchor's epoch continues with a deposed leader's batches. It counts as ending before the
-        // anchor if the summary or the last damaged header shows that the two logs diverge only there.
+        // If the epochs differ at the anchor, one of the logs continues with a deposed leader's batches. The source counts as
+        // ending before the anchor if the summary or the last damaged header shows that the logs diverge only there.
         let is_shared = survey.stored_epochs.offsets.contains(&anchor.offset)
             || last == self.claimed && last.is_some_and(is_stored);
-        let has_diverged = is_shared && is_stored(anchor) && salvaged.anchor.is_some_and(|it| it.epoch < anchor.epoch);
+        let has_diverged = is_shared && is_stored(anchor) && salvaged.anchor.is_some_and(|it| it.epoch != anchor.epoch);
         let (source_anchor, neighbors) = match has_diverged {
             true => (None, Neighbors { after: 0, ..salvaged.neighbors }),
             false => (salvaged.anchor, salvaged.neighbors),

@@ -398,6 +398,19 @@ fn a_source_with_a_deposed_leaders_tail_fills_a_hole_only_with_the_batches_that_
 }
 
 #[test]
+fn a_source_with_a_later_epoch_fills_a_hole_only_before_that_epoch() {
+    let mut source = written(&[0; 4]);
+    source.epoch = 1;
+    source.update(2, 3);
+    let is_filled = |offset: usize| {
+        let survey = step(&disk_with(&flipped(&[0; 6], &[(offset, VALUE, 1)])), 1, Action::Survey);
+        let wanted = survey.hole_after(Offset::ZERO).unwrap();
+        survey.accept(&wanted, &salvage(&source, &wanted)).is_some()
+    };
+    assert_eq!([3, 4].map(is_filled), [true, false]);
+}
+
+#[test]
 fn an_epoch_checkpoint_that_the_summary_contradicts_does_not_vouch_for_a_source() {
     let epochs = [0, 0, 0, 0, 1, 1];
     let mut source = written(&epochs[..4]);
