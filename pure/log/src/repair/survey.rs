@@ -424,10 +424,18 @@ impl<D: Disk> Surveyor<'_, D> {
             return None;
         }
         let (is_followed, has_gaps) = (walk.header_at(found.end()).is_ok(), self.survey.compacted_to > Offset::ZERO);
+        // An earlier batch can reach the summary's end offset by chance, so the position must match too.
+        let is_last_of = |it: Summary| {
+            let has_position =
+                if it.active == segment { it.active_bytes == found.end() } else { walk.ends_with(found) };
+            it.end == end && (has_position || is_only_replica)
+        };
+        let is_confirmed = summary.is_some_and(is_last_of);
+        types::mark!("summary-end-at-another-position", !is_confirmed && summary.is_some_and(|it| it.end == end));
         let is_sound = if !is_only_replica && !is_followed && hole.is_none() && walk.is_overlapped(found, after) {
             types::mark!("gap-overlapped-behind-damage");
             false
-        } else if summary.is_some_and(|it| it.end == end) {
+        } else if is_confirmed {
             true
         } else if self.survey.is_compacted || is_only_replica {
             // Gaps are normal here, or a false alarm would cost records. So only a gap before the last batch is suspect.

@@ -143,9 +143,14 @@ fn a_raised_base_offset_before_an_illegible_header_is_damage_in_a_sealed_segment
 
 #[test]
 fn a_raised_base_offset_is_damage_although_its_batch_ends_at_the_checkpointed_end_offset() {
-    let disk = disk_with(&flipped(&[0; 7], &[(0, BASE_OFFSET, 4), (1, MAGIC, 1)]));
-    let survey = step_with((&committed_checkpoint(&[0; 5], 5), Trust::Killed), &disk, 0, Action::Survey);
-    assert_eq!(report(&survey), "end 7 in epoch 0, holes [0..2]");
+    let surveyed = |epochs: &[i32], flips: &[Flip]| {
+        let disk = disk_with(&flipped(epochs, flips));
+        step_with((&committed_checkpoint(&[0; 5], 5), Trust::Killed), &disk, 0, Action::Survey)
+    };
+    let flips = [(0, BASE_OFFSET, 4), (1, MAGIC, 1)];
+    assert_eq!(report(&surveyed(&[0; 7], &flips)), "end 7 in epoch 0, holes [0..2]");
+    // No later batch contradicts it.
+    assert!(!surveyed(&[0; 2], &flips).has_records());
 }
 
 #[test]
