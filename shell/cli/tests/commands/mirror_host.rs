@@ -195,6 +195,9 @@ fn history_flows_to_the_bucket_and_a_restore_pauses_the_link() {
     runtime.block_on(producer.commit_transaction()).expect("it is open");
     node.run("vltava mirror resume old");
     await_upload(&node, 3004);
+    // A restore aborts a transaction that was committed after its point, and the link then refuses to continue.
+    let keeps_commit = |plan: String| plan.contains("\"end\":3004,") && !plan.contains("\"aborted_transactions\":1");
+    wait("a restore point after the commit", || node.attempt(PLAN_RESTORE).is_ok_and(keeps_commit));
     wait("local retention", || !node.directory.join(format!("data/rivers-0/{:020}.log", 0)).exists());
     let records = source.run(CONSUME);
     assert!(node.run(CONSUME) == records, "the copy differs");

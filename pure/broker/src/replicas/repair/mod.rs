@@ -45,15 +45,8 @@ use types::{ErrorCode, Instant, LeaderEpoch, Offset, TopicPartition};
 /// The most jobs and requests at a time. Each may hold a few megabytes.
 const RUNNING_MAX: usize = 4;
 const RETRY_MS: u64 = 1_000;
-/// A replica that fails again this soon after a repair without effect has not been repaired.
+/// A replica that fails again this soon after a repair that found nothing has not been repaired.
 const RELAPSE_MS: u64 = 600_000;
-
-struct LastRepair {
-    at: Instant,
-    /// How many repairs in a row had no effect: they found nothing, or filled the same hole as the one before.
-    relapses: u32,
-    filled_hole: Option<Offset>,
-}
 
 #[derive(Default)]
 pub(super) struct Repairs {
@@ -65,7 +58,8 @@ pub(super) struct Repairs {
     /// The number of jobs and requests, including those of repairs that have ended.
     running: usize,
     requests: Vec<PeerRequest>,
-    history: BTreeMap<TopicPartition, LastRepair>,
+    /// When each replica was last repaired, and how many repairs in a row found nothing.
+    history: BTreeMap<TopicPartition, (Instant, u32)>,
     retry_at: Option<Instant>,
 }
 
@@ -79,10 +73,6 @@ impl Repairs {
     pub fn forget(&mut self, partition: TopicPartition) {
         self.unreadable.remove(&partition);
         self.history.remove(&partition);
-    }
-
-    fn recent(&self, partition: TopicPartition, now: Instant) -> Option<&LastRepair> {
-        self.history.get(&partition).filter(|last| now.ms_since(last.at) < RELAPSE_MS)
     }
 }
 
@@ -137,10 +127,10 @@ impl Replicas {
                 earlier.as_ref().map_or(self.directories[row.directory].last_run.trust, |it| it.trust)
             }
         };
-        let last = self.repairs.recent(partition, now);
+        let relapses = self.repairs.history.get(&partition).filter(|(at, _)| now.ms_since(*at) < RELAPSE_MS);
         let attempts = earlier
             .as_ref()
-            .map_or(last.map_or(0, |last| last.relapses), |it| it.plan.attempts + u32::from(!it.is_unrepaired()));
+            .map_or(relapses.map_or(0, |(_, count)| *count), |it| it.plan.attempts + u32::from(!it.is_unrepaired()));
         let leader_epoch = context.image.partition(partition).map_or(LeaderEpoch::NONE, |state| state.leader_epoch);
         let repair = Box::new(Repair {
             plan: Plan::new(origin, now, leader_epoch, attempts),
@@ -174,13 +164,8 @@ impl Replicas {
                     || plan.survey.as_ref().is_some_and(Survey::has_findings)
             }
         };
-        let is_filled = *stage == Stage::Loading(Ending::Repaired);
-        let filled_hole = plan.survey.as_ref().and_then(Survey::first_hole).filter(|_| is_filled);
-        let last = self.repairs.recent(partition, context.now.at);
-        let is_repeated = filled_hole.is_some() && last.is_some_and(|last| last.filled_hole == filled_hole);
-        types::mark!("same-hole-filled-repeatedly", is_repeated && plan.attempts > 0);
-        let relapses = if has_cause && !is_repeated { 0 } else { plan.attempts + 1 };
-        self.repairs.history.insert(partition, LastRepair { at: context.now.at, relapses, filled_hole });
+        let relapses = if has_cause { 0 } else { plan.attempts + 1 };
+        self.repairs.history.insert(partition, (context.now.at, relapses));
         context.checkpoint_soon();
         let (level, outcome) = match stage {
             Stage::Loading(Ending::Rebuilt) => {

@@ -157,7 +157,7 @@ impl Repairs {
         let is_recent = |at: Instant| now.ms_since(at) <= request.max_age_ms;
         let covers = |pass: &Coverage| is_recent(pass.since) && pass.from <= request.from;
         if scrubber.passed.get(&partition).is_some_and(covers) {
-            let is_repaired = self.history.get(&partition).is_some_and(|last| is_recent(last.at));
+            let is_repaired = self.history.get(&partition).is_some_and(|(at, _)| is_recent(*at));
             return if is_repaired { ScrubState::Repaired } else { ScrubState::Intact };
         }
         // A follower repeats its request for a part of the log, which must not keep a long pass from ending.
