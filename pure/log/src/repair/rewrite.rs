@@ -49,7 +49,8 @@ pub(super) fn patch<D: Disk>(
     if headers.iter().filter(|header| epochs.correct(header)).count() > 0 {
         recovery.disk.write_small(&rewriter.log.path_of(names::LEADER_EPOCH_CHECKPOINT), &epochs.encode(), true)?;
     }
-    rewriter.fill(hole, patch)?;
+    let has_changed = rewriter.fill(hole, patch)?;
+    survey.has_changed_bytes = survey.has_changed_bytes.max(Some(has_changed));
     survey.epochs = survey.epochs.including(&headers);
     rewriter.notes.push(format!("replaced offsets {} to {} with an intact copy", patch.first, patch.to.plus(-1)));
     rewriter.log.limit_quarantine();
@@ -116,7 +117,8 @@ impl<'a, D: Disk> Rewriter<'a, D> {
         names::path(&self.recovery.identity.folder, base, suffix)
     }
 
-    fn fill(&mut self, hole: &mut Hole, patch: &Patch) -> Result<(), Error> {
+    /// Returns whether the patch differs from what the disk had.
+    fn fill(&mut self, hole: &mut Hole, patch: &Patch) -> Result<bool, Error> {
         let disk = &self.recovery.disk;
         let bytes = u32::try_from(patch.records.len()).expect("a response is far below 4 GiB");
         let is_oversized = hole.bytes.start.saturating_add(bytes) > self.recovery.config.segment_bytes;
@@ -131,6 +133,9 @@ impl<'a, D: Disk> Rewriter<'a, D> {
         disk.sync_folder(&self.recovery.identity.folder)?;
         let file = disk.open(&self.path(hole.segment, names::LOG), Open::Create)?;
         let replaced = start..if hole.is_at_end { hole.bytes.end } else { end };
+        let mut old = vec![0; patch.records.len()];
+        let is_same = replaced == (start..end)
+            && file.read_uncached(start.into(), &mut old).is_ok_and(|read| old[..read] == patch.records[..]);
         // The replacement is verified, and the old bytes may be unreadable.
         if let Err(error) = self.log.quarantine_tail(&file, replaced, patch.from, &self.permit) {
             self.notes.push(format!("failed to keep a copy of the damaged bytes: {error}"));
@@ -143,7 +148,7 @@ impl<'a, D: Disk> Rewriter<'a, D> {
         file.sync()?;
         disk.sync_folder(&self.recovery.identity.folder)?;
         (hole.bytes.start, hole.offsets.start, hole.neighbors.before, hole.lost_bytes) = (end, patch.to, 0, 0);
-        Ok(())
+        Ok(!is_same)
     }
 
     fn remove_indexes(&self, base: Offset) -> Result<(), Error> {

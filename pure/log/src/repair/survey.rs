@@ -49,7 +49,8 @@ pub struct Survey {
     pub(super) outdated_sizes: Vec<Offset>,
     /// It had a hole or a damaged tail when it was taken.
     has_findings: bool,
-    first_hole: Option<Offset>,
+    /// Whether any patch has differed from the bytes that it replaced. `None` before the first patch.
+    pub(super) has_changed_bytes: Option<bool>,
 }
 
 impl Survey {
@@ -113,7 +114,6 @@ impl Survey {
         let has_shrunk = evidence.summary.is_some_and(|summary| summary.is_interrupted && survey.end < summary.end);
         survey.has_findings = !survey.holes.is_empty() || has_shrunk;
         survey.holes.truncate(unanchored);
-        survey.first_hole = survey.holes.first().map(|hole| hole.offsets.start);
         survey.compare_sizes(&audit);
         Ok(survey)
     }
@@ -152,10 +152,10 @@ impl Survey {
         self.has_findings || self.has_unlocated_damage || self.lacks_tail()
     }
 
-    /// Where the first hole began when the survey was taken, even if it has been filled since.
+    /// Whether the patches have only written bytes that were there already, so that the fault is in another file.
     #[must_use]
-    pub fn first_hole(&self) -> Option<Offset> {
-        self.first_hole
+    pub fn was_false_alarm(&self) -> bool {
+        self.has_changed_bytes == Some(false)
     }
 
     /// Whether records are lost at unknown offsets, so that only a new copy is certain to have them.

@@ -161,9 +161,13 @@ impl Replicas {
             _ => {
                 plan.origin == Origin::Outdated
                     || plan.is_resurveyed
-                    || plan.survey.as_ref().is_some_and(Survey::has_findings)
+                    || plan.survey.as_ref().is_some_and(|survey| survey.has_findings() && !survey.was_false_alarm())
             }
         };
+        types::mark!(
+            "intact-batch-replaced-repeatedly",
+            plan.attempts > 0 && plan.survey.as_ref().is_some_and(Survey::was_false_alarm)
+        );
         let relapses = if has_cause { 0 } else { plan.attempts + 1 };
         self.repairs.history.insert(partition, (context.now.at, relapses));
         context.checkpoint_soon();
