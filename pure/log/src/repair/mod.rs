@@ -42,6 +42,7 @@
 mod filler;
 mod hole;
 mod neighbors;
+mod offset_gap;
 mod rewrite;
 mod salvage;
 mod scrub;

@@ -2,6 +2,7 @@
 
 use super::hole::{Anchor, Hole, Patch, is_thinned};
 use super::neighbors::{self, Neighbors};
+use super::offset_gap::{Fact, LogKind, Verdict};
 use super::walk::{Part, Place, Walk, reach};
 use super::{Salvaged, Wanted};
 use crate::epochs::{Epochs, KnownEpochs};
@@ -150,6 +151,11 @@ impl Survey {
     #[must_use]
     pub fn has_findings(&self) -> bool {
         self.has_findings || self.has_unlocated_damage || self.lacks_tail()
+    }
+
+    /// Whether compaction may have changed the log, even if the topic is no longer compacted.
+    pub(super) fn may_have_gaps(&self) -> bool {
+        self.is_compacted || self.compacted_to > Offset::ZERO
     }
 
     /// Whether the patches have only written bytes that were there already, so that the fault is in another file.
@@ -410,47 +416,58 @@ impl<D: Disk> Surveyor<'_, D> {
             types::mark!("epoch-above-that-of-the-partition");
             return Some(order::unexpected_epoch(base_offset, leader_epoch));
         }
-        let (end, Evidence { summary, is_only_replica, .. }) = (found.header.next_offset(), self.audit.evidence);
+        let end = found.header.next_offset();
         let hole = self.open_hole(segment).map(|hole| (hole.bytes.clone(), hole.offsets.start));
         // The offsets that a lowered batch takes from the hole are missing behind it.
-        if let Some((bytes, start)) = hole.clone().filter(|_| !is_only_replica)
+        if let Some((bytes, start)) = hole.filter(|_| !self.audit.evidence.is_only_replica)
             && let Some(next) = walk.header_at(found.end()).ok().filter(|next| next.header.base_offset > end)
             && (1..=next.header.base_offset.minus(end))
                 .contains(&(walk.claimed(bytes).records - base_offset.minus(start)))
         {
             return Some(format!("the base offset {base_offset} of a batch leaves no room for the damaged ones"));
         }
-        if base_offset <= after {
-            return None;
-        }
-        let (is_followed, has_gaps) = (walk.header_at(found.end()).is_ok(), self.survey.compacted_to > Offset::ZERO);
+        (base_offset > after && self.judge_gap(walk, found, (segment, after), is_unbounded) == Verdict::Damaged)
+            .then(|| format!("nothing confirms the base offset {base_offset} of a batch, which leaves a gap"))
+    }
+
+    /// Observes the facts for `offset_gap`. The parameters are those of `doubt`.
+    fn judge_gap(
+        &mut self,
+        walk: &mut Walk<'_, D::File>,
+        found: &Found,
+        (segment, after): (Offset, Offset),
+        is_unbounded: bool,
+    ) -> Verdict {
+        let kind = match (self.audit.evidence.is_only_replica, self.survey.is_compacted) {
+            (true, _) => LogKind::OnlyReplica,
+            (false, true) => LogKind::Compacted,
+            (false, false) => LogKind::Dense,
+        };
+        let hole = self.open_hole(segment).map(|hole| hole.bytes.clone());
+        let (is_followed, is_last) = (walk.header_at(found.end()).is_ok(), walk.ends_with(found));
+        let summary = self.audit.evidence.summary.filter(|it| it.end == found.header.next_offset());
         // An earlier batch can reach the summary's end offset by chance, so the position must match too.
-        let is_last_of = |it: Summary| {
-            let has_position =
-                if it.active == segment { it.active_bytes == found.end() } else { walk.ends_with(found) };
-            it.end == end && (has_position || is_only_replica)
-        };
-        let is_confirmed = summary.is_some_and(is_last_of);
-        types::mark!("summary-end-at-another-position", !is_confirmed && summary.is_some_and(|it| it.end == end));
-        let is_sound = if !is_only_replica && !is_followed && hole.is_none() && walk.is_overlapped(found, after) {
-            types::mark!("gap-overlapped-behind-damage");
-            false
-        } else if is_confirmed {
-            true
-        } else if self.survey.is_compacted || is_only_replica {
-            // Gaps are normal here, or a false alarm would cost records. So only a gap before the last batch is suspect.
-            !is_unbounded || self.is_open() || is_followed
-        } else if !is_unbounded && (has_gaps || walk.ends_with(found) || is_followed && hole.is_none()) {
-            // The topic was compacted once, or the walk has compared this batch with the next one or the segment's end.
-            true
-        } else {
-            // The next batch may have the same flipped bit, so it alone does not overrule the headers in a hole.
-            let is_sound = is_followed && walk.continues_in_order(found, hole.is_some())
-                || hole.map_or(self.is_open(), |(bytes, _)| walk.can_hold(bytes, after, found));
-            types::mark!("raised-base-offset-behind-damage", !is_sound && self.is_open());
-            is_sound
-        };
-        (!is_sound).then(|| format!("nothing confirms the base offset {base_offset} of a batch, which leaves a gap"))
+        let has_position = |it: Summary| if it.active == segment { it.active_bytes == found.end() } else { is_last };
+        let ends_at_summary = summary.is_some_and(|it| has_position(it) || kind == LogKind::OnlyReplica);
+        types::mark!("summary-end-at-another-position", summary.is_some() && !ends_at_summary);
+        let verdict = kind.verdict(|fact| match fact {
+            Fact::OverlappedBehindDamage => {
+                let is_overlapped = !is_followed && hole.is_none() && walk.is_overlapped(found, after);
+                types::mark!("gap-overlapped-behind-damage", is_overlapped);
+                is_overlapped
+            }
+            Fact::EndsAtSummary => ends_at_summary,
+            Fact::Bounded => !is_unbounded,
+            Fact::Followed => is_followed,
+            Fact::BehindHole => self.is_open(),
+            Fact::BoundedBehindGaps => !is_unbounded && self.survey.compacted_to > Offset::ZERO,
+            Fact::ComparedByWalk => !is_unbounded && (is_last || is_followed && hole.is_none()),
+            Fact::ContinuedInOrder => is_followed && walk.continues_in_order(found, hole.is_some()),
+            Fact::FitsHole => hole.clone().is_some_and(|bytes| walk.can_hold(bytes, after, found)),
+            Fact::BehindHoleOfEarlierSegment => hole.is_none() && self.is_open(),
+        });
+        types::mark!("raised-base-offset-behind-damage", verdict == Verdict::Damaged && hole.is_some());
+        verdict
     }
 
     /// Remembers the last batch of a hole that ends here, unless that may be a truncated one which a lost write has brought back.
