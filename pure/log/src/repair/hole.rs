@@ -60,79 +60,124 @@ impl Patch {
     }
 }
 
+/// What shows that a source's batches belong to this log's history.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Proof {
+    /// The source has the hole's anchor, or ends with its last damaged batch. That covers all batches before.
+    SharedBatch,
+    /// The source ends or diverges before the anchor, or compaction may have rewritten the anchor in either log. A batch then
+    /// counts only if this log had its offset from the same leader.
+    SameLeader,
+}
+
 impl Hole {
-    /// Replicas compact independently. Another's version of a range could bring back a key whose tombstone this log has
-    /// removed, or lack a tombstone that this log needs. So all of it must have the size of the damaged bytes, or neither
-    /// it nor anything behind it may be compacted.
+    /// The patch that `salvaged` yields, if its batches are this log's own (`proof`) and compaction cannot have made a
+    /// difference (`filled_to`).
     ///
     /// `first` is the hole's first offset, unless the records before it are given up.
     pub fn accept(&self, salvaged: &Salvaged, first: Offset, survey: &Survey) -> Option<Patch> {
-        let (anchor, &Survey { start, compacted_to, .. }) = (self.anchor?, survey);
-        let is_stored = |it: Anchor| {
-            it.offset >= survey.doubted_epochs_end && survey.stored_epochs.all.at(it.offset) == Some(it.epoch)
-        };
+        let anchor = self.anchor?;
         let last = Batches::new(&salvaged.records).flatten().last().map(|(header, _)| Anchor::of(&header));
-        // If the epochs differ at the anchor, one of the logs continues with a deposed leader's batches. The source counts as
-        // ending before the anchor if the summary or the last damaged header shows that the logs diverge only there.
-        let is_shared = survey.stored_epochs.offsets.contains(&anchor.offset)
-            || last == self.claimed && last.is_some_and(is_stored);
-        let has_diverged = is_shared && is_stored(anchor) && salvaged.anchor.is_some_and(|it| it.epoch != anchor.epoch);
+        let has_diverged =
+            salvaged.anchor.is_some_and(|it| it.epoch != anchor.epoch) && self.is_shared_up_to(anchor, last, survey);
+        // A source that diverges only at the anchor counts as ending before it.
         let (source_anchor, neighbors) = match has_diverged {
             true => (None, Neighbors { after: 0, ..salvaged.neighbors }),
             false => (salvaged.anchor, salvaged.neighbors),
         };
-        if self.neighbors.contradict(neighbors) {
-            return None;
-        }
-        let is_claimed = source_anchor.is_none() && last.is_some() && last == self.claimed;
-        let is_anchored = source_anchor == Some(anchor) || is_claimed;
-        // Compaction may have rewritten the anchor in either log.
-        let may_differ = source_anchor.is_none() || survey.is_compacted || compacted_to > Offset::ZERO;
+        let proof = self.proof(source_anchor, last, survey).filter(|_| !self.neighbors.contradict(neighbors))?;
         let records = self.without_removed_head(&salvaged.records, survey).unwrap_or_else(|| salvaged.records.clone());
         let (mut after, mut is_complete) = (first, true);
         for batch in Batches::new(&records) {
             let (header, batch) = batch.ok()?;
-            // Without the anchor, a batch belongs to this history only if this log had that offset from the same leader.
-            let has_same_leader =
-                header.leader_epoch == anchor.epoch || is_stored(anchor) && is_stored(Anchor::of(&header));
-            let is_ours = is_anchored && header.leader_epoch <= anchor.epoch || may_differ && has_same_leader;
             let fits = header.base_offset >= after && header.next_offset() <= self.offsets.end;
-            // Only compaction explains that this log has started an epoch too early.
-            let is_known =
-                survey.is_compacted || compacted_to > Offset::ZERO || survey.stored_epochs.check(&header).is_ok();
-            if !is_ours || !is_known || !fits || !record::crc_matches(batch) {
+            if !fits || !proof.covers(&header, anchor, survey) || !record::crc_matches(batch) {
                 return None;
             }
-            is_complete &= header.base_offset <= after.max(start) && !is_thinned(&header);
+            is_complete &= header.base_offset <= after.max(survey.start) && !is_thinned(&header);
             after = header.next_offset();
         }
-        let (bytes, is_last) = (records.len(), after == self.offsets.end);
-        let has_room = self.is_at_end || bytes < self.bytes.len() && (!is_last || first > self.offsets.start);
-        let is_whole = (salvaged.is_whole || is_complete && is_last) && first == self.offsets.start;
-        let to = match is_whole && bytes == self.bytes.len() + self.lost_bytes && (is_last || !self.is_at_end) {
-            true => self.offsets.end,
-            false if is_complete && has_room && compacted_to <= self.offsets.start => after,
-            false => return None,
-        };
-        types::mark!("hole-filled-without-anchor", bytes > 0 && salvaged.anchor.is_none());
+        let offer = Offer { offsets: first..after, bytes: records.len(), is_complete, is_whole: salvaged.is_whole };
+        let to = self.filled_to(&offer, survey).filter(|_| offer.bytes > 0)?;
+        types::mark!("hole-filled-without-anchor", salvaged.anchor.is_none());
         types::mark!(
             "hole-filled-beside-rewritten-anchor",
-            bytes > 0 && source_anchor.is_some() && !is_anchored && compacted_to == Offset::ZERO
+            source_anchor.is_some() && proof == Proof::SameLeader && survey.compacted_to == Offset::ZERO
         );
-        types::mark!("hole-filled-from-diverged-source", bytes > 0 && has_diverged);
-        (bytes > 0).then(|| Patch { from: self.offsets.start, first, records, to })
+        types::mark!("hole-filled-from-diverged-source", has_diverged);
+        Some(Patch { from: self.offsets.start, first, records, to })
+    }
+
+    /// If the epochs differ at the anchor, one of the logs continues with a deposed leader's batches. This returns whether the
+    /// summary, or the source's `last` batch for the hole, shows that the logs diverge only there.
+    fn is_shared_up_to(&self, anchor: Anchor, last: Option<Anchor>, survey: &Survey) -> bool {
+        let ends_alike = last == self.claimed && last.is_some_and(|it| has_stored_epoch(it, survey));
+        has_stored_epoch(anchor, survey) && (survey.stored_epochs.offsets.contains(&anchor.offset) || ends_alike)
+    }
+
+    /// `None` if the source has another batch in place of the anchor, and no compaction explains that.
+    fn proof(&self, source_anchor: Option<Anchor>, last: Option<Anchor>, survey: &Survey) -> Option<Proof> {
+        match source_anchor {
+            Some(_) if source_anchor == self.anchor => Some(Proof::SharedBatch),
+            Some(_) => survey.may_have_gaps().then_some(Proof::SameLeader),
+            None if last.is_some() && last == self.claimed => Some(Proof::SharedBatch),
+            None => Some(Proof::SameLeader),
+        }
+    }
+
+    /// The offset from which the hole remains, if the offer is acceptable.
+    ///
+    /// Replicas compact independently. Another's version of a range could bring back a key whose tombstone this log has
+    /// removed, or lack a tombstone that this log needs. So all of it must have the size of the damaged bytes, or neither
+    /// it nor anything behind it may be compacted.
+    fn filled_to(&self, offer: &Offer, survey: &Survey) -> Option<Offset> {
+        let (is_first, is_last) = (offer.offsets.start == self.offsets.start, offer.offsets.end == self.offsets.end);
+        let is_whole = is_first && (offer.is_whole || offer.is_complete && is_last);
+        if is_whole && offer.bytes == self.bytes.len() + self.lost_bytes && (is_last || !self.is_at_end) {
+            return Some(self.offsets.end);
+        }
+        let has_room = self.is_at_end || offer.bytes < self.bytes.len() && !(is_first && is_last);
+        (offer.is_complete && has_room && survey.compacted_to <= self.offsets.start).then_some(offer.offsets.end)
     }
 
     /// An earlier repair may have cut deleted batches off the segment's head, which the source still has. So this takes the last
     /// batches if they have the hole's size, and all others are below the log start offset. With compaction, that size proves nothing.
     fn without_removed_head(&self, records: &Bytes, survey: &Survey) -> Option<Bytes> {
-        let is_compacted = survey.is_compacted || survey.compacted_to > Offset::ZERO;
         let surplus =
             records.len().checked_sub(self.bytes.len()).filter(|_| self.bytes.start == 0 && !self.is_at_end)?;
         let deleted = Batches::new(records).flatten().take_while(|(header, _)| header.next_offset() <= survey.start);
         let removed = deleted.fold(0, |bytes, (_, batch)| if bytes < surplus { bytes + batch.len() } else { bytes });
-        (!is_compacted && removed == surplus).then(|| records.slice(surplus..))
+        (!survey.may_have_gaps() && removed == surplus).then(|| records.slice(surplus..))
     }
+}
+
+/// A source's verified batches for a hole.
+struct Offer {
+    offsets: Range<Offset>,
+    bytes: usize,
+    /// They have a record for each retained offset.
+    is_complete: bool,
+    /// They are all that the source has for the hole.
+    is_whole: bool,
+}
+
+impl Proof {
+    fn covers(self, header: &Header, anchor: Anchor, survey: &Survey) -> bool {
+        let is_own = match self {
+            Proof::SharedBatch => header.leader_epoch <= anchor.epoch,
+            Proof::SameLeader => {
+                header.leader_epoch == anchor.epoch
+                    || has_stored_epoch(anchor, survey) && has_stored_epoch(Anchor::of(header), survey)
+            }
+        };
+        // Only compaction explains that this log has started an epoch too early.
+        is_own && (survey.may_have_gaps() || survey.stored_epochs.check(header).is_ok())
+    }
+}
+
+/// Whether the log's leader epoch checkpoint has the batch's epoch at its offset, and is not in doubt there.
+fn has_stored_epoch(batch: Anchor, survey: &Survey) -> bool {
+    batch.offset >= survey.doubted_epochs_end && survey.stored_epochs.all.at(batch.offset) == Some(batch.epoch)
 }
 
 /// Whether compaction has removed records from the batch.
