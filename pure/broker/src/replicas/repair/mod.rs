@@ -45,7 +45,7 @@ use types::{ErrorCode, Instant, LeaderEpoch, Offset, TopicPartition};
 /// The most jobs and requests at a time. Each may hold a few megabytes.
 const RUNNING_MAX: usize = 4;
 const RETRY_MS: u64 = 1_000;
-/// A replica that fails again this soon after a repair that found nothing has not been repaired.
+/// A replica that fails again this soon after a repair that found or changed nothing has not been repaired.
 const RELAPSE_MS: u64 = 600_000;
 
 #[derive(Default)]
@@ -58,7 +58,7 @@ pub(super) struct Repairs {
     /// The number of jobs and requests, including those of repairs that have ended.
     running: usize,
     requests: Vec<PeerRequest>,
-    /// When each replica was last repaired, and how many repairs in a row found nothing.
+    /// When each replica was last repaired, and how many repairs in a row found or changed nothing.
     history: BTreeMap<TopicPartition, (Instant, u32)>,
     retry_at: Option<Instant>,
 }
