@@ -42,6 +42,8 @@ pub fn binary(commit: &str, options: &Options) -> Outcome<PathBuf> {
                  --config profile.dev.package.'*'.debug-assertions=false \
                  --config profile.dev.package.'*'.overflow-checks=false";
     let mut cargo = Command::new(env!("CARGO"));
+    // Outside cargo, rustup would follow the `rust-toolchain.toml` of each dependency.
+    cargo.envs(option_env!("RUSTUP_TOOLCHAIN").map(|toolchain| ("RUSTUP_TOOLCHAIN", toolchain)));
     cargo.env("CARGO_BUILD_BUILD_DIR", cache.parent().expect("it is in the target directory"));
     run(cargo.current_dir(&source).args(build.split(' ')).env("CARGO_INCREMENTAL", "0"))?;
     fs::rename(source.join("target/debug/vltava"), &binary)?;
