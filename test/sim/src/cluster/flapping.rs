@@ -2,7 +2,7 @@
 //! starts again. That can outlast the time for recovery, so the cluster may finish that period if nothing else is wrong.
 
 use super::RECOVERY_MS;
-use super::replica_dump::{newest_image, state_in};
+use super::replica_dump::{newest_image, newest_shard, state_in};
 use crate::scenario::Sim;
 use metadata::condition::Policy;
 use metadata::config::Settings;
@@ -22,8 +22,7 @@ pub(super) struct Flapping {
 
 impl Flapping {
     pub fn watch_controller(&self, world: &Sim) {
-        let shards = world.processes.iter().filter_map(|it| Some(it.first_shard()?.shard()));
-        if let Some(controller) = shards.max_by_key(|it| it.image().offset).and_then(|it| it.controller())
+        if let Some(controller) = newest_shard(world).and_then(broker::Shard::controller)
             && self.controller.get().is_none_or(|(known, _)| known != controller)
         {
             self.controller.set(Some((controller, world.now().at)));

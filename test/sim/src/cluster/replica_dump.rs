@@ -35,8 +35,12 @@ pub(super) fn newest_state(world: &Sim, name: &str) -> Option<Partition> {
 }
 
 pub(super) fn newest_image(world: &Sim) -> Option<&Image> {
-    let images = world.processes.iter().filter_map(|it| Some(&**it.first_shard()?.shard().image()));
-    images.max_by_key(|image| image.offset)
+    newest_shard(world).map(|shard| &**shard.image())
+}
+
+/// The first shard of the running node that has the newest metadata.
+pub(super) fn newest_shard(world: &Sim) -> Option<&broker::Shard<MemoryDisk>> {
+    world.processes.iter().filter_map(|it| Some(it.first_shard()?.shard())).max_by_key(|shard| shard.image().offset)
 }
 
 pub(super) fn state_in(image: &Image, name: &str) -> Option<Partition> {
