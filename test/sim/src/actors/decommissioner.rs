@@ -5,11 +5,11 @@ use crate::host::Host;
 use client::{Admin, Options, Target};
 use metadata::balancer::DECOMMISSIONED;
 use metadata::config::ResourceKind;
-use types::{Instant, NodeId, Now, Rng, Text};
+use types::{Instant, NodeId, Now, PartitionIndex, Rng, Text};
 use wire::alter_partition_reassignments_request::{ReassignablePartition, ReassignableTopic};
 use wire::incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig};
 use wire::{AlterPartitionReassignmentsRequest, ListPartitionReassignmentsRequest, MetadataResponse};
-use wire::{IncrementalAlterConfigsRequest, MetadataRequest, Response};
+use wire::{IncrementalAlterConfigsRequest, ListPartitionReassignmentsResponse, MetadataRequest, Response};
 
 pub const SUBJECT: &str = "decommission";
 const TIMEOUT_MS: u64 = 1000;
@@ -39,6 +39,11 @@ pub struct Decommissioner {
     blocked_polls: u32,
     /// The controller has confirmed that no reassignment is in progress.
     may_shrink: bool,
+    /// The operator's own reassignment can wait for a replica in a failed directory of the broker, which blocks the decommission
+    /// too. These requests replace it with one without that broker, as the controller's warning advises.
+    replacements: Vec<ReassignableTopic>,
+    /// How many polls in a row have found the broker with a failed directory.
+    failed_polls: u32,
 }
 
 impl Decommissioner {
@@ -55,6 +60,8 @@ impl Decommissioner {
             shrinks: Vec::new(),
             blocked_polls: 0,
             may_shrink: false,
+            replacements: Vec::new(),
+            failed_polls: 0,
         }
     }
 
@@ -104,19 +111,48 @@ impl Decommissioner {
             self.shrinks.extend(name.map(|name| ReassignableTopic { name, partitions, ..Default::default() }));
         }
         self.blocked_polls = if self.shrinks.is_empty() { 0 } else { self.blocked_polls + 1 };
+        let has_failed_directory = self.oracle.borrow().excused.as_ref().is_some_and(|it| it.node == self.node());
+        self.failed_polls = if has_failed_directory { self.failed_polls + 1 } else { 0 };
+    }
+
+    /// The balancer's own moves never keep a replica on the broker, so they are not replaced.
+    fn note_waiting(&mut self, response: &ListPartitionReassignmentsResponse) {
+        let (node, oracle) = (self.node().0, self.oracle.borrow());
+        let others = Vec::from_iter(self.nodes.iter().map(|it| it.0).filter(|it| *it != node));
+        self.replacements.clear();
+        for topic in &response.topics {
+            let waiting = topic.partitions.iter().filter(|it| {
+                let partition = (topic.name.clone(), PartitionIndex(it.partition_index));
+                it.replicas.contains(&node)
+                    && !it.removing_replicas.contains(&node)
+                    && oracle.excused.as_ref().is_some_and(|excused| excused.covers(node, &partition))
+            });
+            self.replacements.extend(waiting.map(|it| {
+                let (partition_index, replicas) = (it.partition_index, Some(others.clone()));
+                let partitions = vec![ReassignablePartition { partition_index, replicas, ..Default::default() }];
+                ReassignableTopic { name: topic.name.clone(), partitions, ..Default::default() }
+            }));
+        }
     }
 
     fn unblock(&mut self, now: Now) {
         if std::mem::take(&mut self.may_shrink) {
             types::mark!("decommission-unblocked-by-operator");
             self.blocked_polls = 0;
-            let request =
-                AlterPartitionReassignmentsRequest { topics: std::mem::take(&mut self.shrinks), ..Default::default() };
-            self.host.engine.send_once(now.at, Target::Controller, request, TIMEOUT_MS);
-        } else if self.blocked_polls >= BLOCKED_POLLS {
+            let shrinks = std::mem::take(&mut self.shrinks);
+            self.reassign(now, shrinks);
+        } else if let Some(replacement) = self.replacements.pop() {
+            types::mark!("waiting-reassignment-replaced-by-operator");
+            self.reassign(now, vec![replacement]);
+        } else if self.blocked_polls >= BLOCKED_POLLS || self.failed_polls >= BLOCKED_POLLS {
             let all = ListPartitionReassignmentsRequest { topics: None, ..Default::default() };
             self.host.engine.send_once(now.at, Target::Controller, all, TIMEOUT_MS);
         }
+    }
+
+    fn reassign(&mut self, now: Now, topics: Vec<ReassignableTopic>) {
+        let request = AlterPartitionReassignmentsRequest { topics, ..Default::default() };
+        self.host.engine.send_once(now.at, Target::Controller, request, TIMEOUT_MS);
     }
 
     fn alter(&mut self, now: Now, is_decommissioned: bool) -> u64 {
@@ -143,7 +179,9 @@ impl Decommissioner {
                     }
                 }
                 (Ok(Response::ListPartitionReassignments(response)), Stage::Emptying) => {
-                    self.may_shrink = response.error_code.is_ok() && response.topics.is_empty();
+                    let is_idle = response.error_code.is_ok() && response.topics.is_empty();
+                    self.may_shrink = is_idle && self.blocked_polls >= BLOCKED_POLLS;
+                    self.note_waiting(&response);
                 }
                 (Ok(Response::IncrementalAlterConfigs(response)), Stage::Cancelling(Some(sent)))
                     if number == sent && response.responses[0].error_code.is_ok() =>
