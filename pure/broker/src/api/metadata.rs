@@ -8,6 +8,7 @@ use super::authorization::Caller;
 use super::request_limits::refuse_repeats;
 use super::{ControllerOp, Outcome, Request, Shard, ShardOp, Step, reached};
 use crate::api::endpoints::Reachable;
+use crate::requests::forwarding::awaits_first_broker;
 use ::metadata::acl::{Operation, ResourceType};
 use ::metadata::controller::Reply;
 use ::metadata::names::{is_internal, validate_topic};
@@ -47,7 +48,10 @@ pub(crate) fn start(shard: &mut Shard, request: Request, body: MetadataRequest) 
 /// The requested topics that do not exist and may be created automatically.
 fn topics_to_create(shard: &Shard, request: &Request, body: &MetadataRequest) -> Vec<Text> {
     let allowed = request.version < 4 || body.allow_auto_topic_creation;
-    if !allowed || !shard.context.settings.get(setting!("auto.create.topics.enable")) {
+    if !allowed
+        || !shard.context.settings.get(setting!("auto.create.topics.enable"))
+        || awaits_first_broker(&shard.context)
+    {
         return Vec::new();
     }
     let names = body.topics.iter().flatten().filter_map(|topic| topic.name.clone());

@@ -8,7 +8,7 @@ use crate::context::{Context, Deadline};
 use crate::requests::{Request, SlotId};
 use bytes::Bytes;
 use metadata::upgrade::{self, Capability};
-use metadata::{Image, MetadataVersion};
+use metadata::{Broker, Image, MetadataVersion};
 use std::collections::BTreeMap;
 use types::codec::{DecodeError, Reader};
 use types::{Instant, NodeId};
@@ -64,7 +64,7 @@ impl Remainder {
 /// The requests that wait to be forwarded.
 #[derive(Default)]
 pub(crate) struct Forwardings {
-    /// Those that wait for a controller.
+    /// Those that wait for a controller, or for the first broker.
     waiting: Vec<Forwarding>,
     /// DeleteTopics requests that wait for uploads.
     pub held_deletions: BTreeMap<SlotId, Bytes>,
@@ -115,6 +115,22 @@ pub(crate) fn is_for_controller(key: ApiKey) -> bool {
     )
 }
 
+/// Whether this broker is fenced and no other is alive, as while a cluster starts. The controller then refuses to place replicas,
+/// with an error that clients do not retry. Kafka's clients never see it, because a starting broker accepts no connection.
+pub(crate) fn awaits_first_broker(context: &Context) -> bool {
+    context.image.broker(context.node.id).is_some_and(|broker| broker.fenced)
+        && !context.image.brokers().any(Broker::is_alive)
+}
+
+/// Whether a request for the controller must wait, even on the controller itself. `frame` is the request without its length.
+pub(crate) fn is_premature(context: &Context, frame: &[u8]) -> bool {
+    matches!(key_of(frame), Some(ApiKey::CreateTopics | ApiKey::CreatePartitions)) && awaits_first_broker(context)
+}
+
+fn key_of(frame: &[u8]) -> Option<ApiKey> {
+    ApiKey::from_number(i16::from_be_bytes(*frame.first_chunk()?))
+}
+
 /// Forwarded APIs whose latest version is missing in older Kafka controllers: the first release that has it, and the
 /// highest version before that.
 const NEWER_VERSIONS: &[(ApiKey, MetadataVersion, i16)] = &[
@@ -133,7 +149,7 @@ pub(crate) fn version_max(image: &Image, controller: Option<NodeId>, key: ApiKey
 
 /// What the cluster must have finalized before this request is forwarded.
 pub(crate) fn required_by(frame: &[u8]) -> Option<Capability> {
-    match ApiKey::from_number(i16::from_be_bytes(*frame.first_chunk()?))? {
+    match key_of(frame)? {
         ApiKey::CreateAcls | ApiKey::DeleteAcls => Some(upgrade::ACLS),
         ApiKey::AlterUserScramCredentials => Some(upgrade::SCRAM_USERS),
         ApiKey::PlanElections => Some(upgrade::REPLICA_REPAIR),

@@ -4,7 +4,7 @@
 use crate::interface::Frame;
 use crate::interface::rpc::{Rpc, RpcChannel, RpcError};
 use crate::requests::connections::RetainedRequest;
-use crate::requests::forwarding::{CONTROLLER_WAIT_MS, Forwarding, Remainder, Route, required_by};
+use crate::requests::forwarding::{CONTROLLER_WAIT_MS, Forwarding, Remainder, Route, is_premature, required_by};
 use crate::requests::{SlotId, with_length};
 use crate::shard::Shard;
 use bytes::Bytes;
@@ -29,7 +29,13 @@ impl Shard {
     fn try_forward(&mut self, forwarding: Forwarding) {
         // An older controller does not serve these requests at all, so this node refuses them itself.
         let is_gated = required_by(&forwarding.frame).is_some_and(|needed| self.context.image.require(needed).is_err());
-        if is_gated || self.membership.is_active_controller(&self.context) || self.context.now.at >= forwarding.until {
+        if is_gated || self.context.now.at >= forwarding.until {
+            return self.handle_locally(forwarding);
+        }
+        if is_premature(&self.context, &forwarding.frame) {
+            return self.forwardings.try_later(&mut self.context, forwarding);
+        }
+        if self.membership.is_active_controller(&self.context) {
             return self.handle_locally(forwarding);
         }
         let Some(to) = self.membership.controller_address() else {

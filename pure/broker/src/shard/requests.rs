@@ -7,7 +7,7 @@ use crate::interface::operation::{CallId, Outcome, ReplyTo, ShardOp};
 use crate::interface::usage::Counter;
 use crate::interface::{ConnId, Frame, Level, Message, Output};
 use crate::requests::connections::{ClosedConnection, Next};
-use crate::requests::forwarding::{Route, is_for_controller};
+use crate::requests::forwarding::{Route, is_for_controller, is_premature};
 use crate::requests::quotas::Throttler;
 use crate::requests::unsupported::Unsupported;
 use crate::requests::{ReadHeader, Refused, Request, SlotId, calls};
@@ -143,7 +143,7 @@ impl Shard {
         }
         let is_controller = self.membership.is_active_controller(&self.context);
         if is_for_controller(key)
-            && !is_controller
+            && (!is_controller || is_premature(&self.context, &frame))
             && let Route::Controller(remainder) = (self.api.route)(self, &request, &reader)
         {
             return self.forward(slot, frame, remainder);

@@ -308,3 +308,29 @@ fn a_controller_waits_for_heartbeats_after_its_own_pause() {
         assert_eq!(is_fenced, !is_alive, "{:#?}", brokers.lines);
     }
 }
+
+/// Clients do not retry `INVALID_REPLICATION_FACTOR`, and Kafka accepts no connection before its broker is unfenced.
+#[test]
+fn a_topic_that_is_created_during_startup_waits_for_the_first_broker() {
+    for (controller_roles, broker) in [("controller", 2), ("broker,controller", 1)] {
+        let own = [(1, "process.roles", controller_roles), (2, "process.roles", "broker")];
+        let mut brokers = Brokers::start_with(2, 1, 1, &[], &own);
+        brokers.kill(2);
+        brokers.sleep_ms(1000);
+        brokers.restart(broker, &[0]);
+        let (admin, producer) = (brokers.connect_to_shard(broker, 0), brokers.connect_to_shard(broker, 0));
+        let topic = create_topics_request::CreatableTopic {
+            name: Text::from("t"),
+            num_partitions: 1,
+            replication_factor: 1,
+            ..Default::default()
+        };
+        brokers.enqueue(admin, 7, &CreateTopicsRequest { topics: vec![topic], timeout_ms: 1000, ..Default::default() });
+        let topic = MetadataRequestTopic { name: Some(Text::from("automatic")), ..Default::default() };
+        brokers.enqueue(producer, 12, &MetadataRequest { topics: Some(vec![topic]), ..Default::default() });
+        brokers.sleep_ms(3000);
+        assert_eq!(brokers.take::<CreateTopicsRequest>(admin, 7).topics[0].error_code, ErrorCode::NONE);
+        let described = brokers.take::<MetadataRequest>(producer, 12).topics[0].error_code;
+        assert!([ErrorCode::NONE, ErrorCode::UNKNOWN_TOPIC_OR_PARTITION].contains(&described), "{described}");
+    }
+}
