@@ -115,7 +115,7 @@ impl Decommissioner {
         self.failed_polls = if has_failed_directory { self.failed_polls + 1 } else { 0 };
     }
 
-    /// The balancer's own moves never keep a replica on the broker, so they are not replaced.
+    /// A reassignment waits for the replicas that it adds and, if it lowers the replication factor, for all that it keeps.
     fn note_waiting(&mut self, response: &ListPartitionReassignmentsResponse) {
         let (node, oracle) = (self.node().0, self.oracle.borrow());
         let others = Vec::from_iter(self.nodes.iter().map(|it| it.0).filter(|it| *it != node));
@@ -123,8 +123,9 @@ impl Decommissioner {
         for topic in &response.topics {
             let waiting = topic.partitions.iter().filter(|it| {
                 let partition = (topic.name.clone(), PartitionIndex(it.partition_index));
-                it.replicas.contains(&node)
-                    && !it.removing_replicas.contains(&node)
+                let is_kept = it.replicas.contains(&node) && !it.removing_replicas.contains(&node);
+                let is_lowering = it.adding_replicas.len() < it.removing_replicas.len();
+                (it.adding_replicas.contains(&node) || is_kept && is_lowering)
                     && oracle.excused.as_ref().is_some_and(|excused| excused.covers(node, &partition))
             });
             self.replacements.extend(waiting.map(|it| {
