@@ -96,16 +96,18 @@ impl Epochs {
         }
     }
 
-    /// Takes in a batch that fills a gap, where `observe` may have started an epoch too early. Returns whether the cache changed.
+    /// Takes in a verified batch that fills a hole. `observe` may have started an epoch too early within a gap, or too late behind
+    /// a batch with a damaged epoch. Returns whether the cache changed.
     pub(crate) fn correct(&mut self, header: &Header) -> bool {
         let (epoch, base, next) = (header.leader_epoch, header.base_offset, header.next_offset());
-        let is_early = self.at(base) > Some(epoch);
-        if is_early {
+        let is_wrong = self.contradicts(base, epoch);
+        if is_wrong {
             let (earlier, later) = self.entries.split_at(self.entries.partition_point(|(known, _)| *known <= epoch));
+            let earlier = earlier.iter().copied().filter(|(_, start)| *start <= base);
             let later = later.iter().map(|(known, start)| (*known, next.max(*start)));
-            *self = Epochs::from_entries(earlier.iter().copied().chain([(epoch, base)]).chain(later));
+            *self = Epochs::from_entries(earlier.chain([(epoch, base)]).chain(later));
         }
-        is_early
+        is_wrong
     }
 
     /// Removes the epochs that start at or after `end`. Returns whether there were any.
