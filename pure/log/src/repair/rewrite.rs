@@ -117,7 +117,7 @@ impl<'a, D: Disk> Rewriter<'a, D> {
         names::path(&self.recovery.identity.folder, base, suffix)
     }
 
-    /// Returns whether the patch differs from what the disk had.
+    /// Returns whether the disk now returns other bytes than before. With a stuck bit or an unreadable sector, it does not.
     fn fill(&mut self, hole: &mut Hole, patch: &Patch) -> Result<bool, Error> {
         let disk = &self.recovery.disk;
         let bytes = u32::try_from(patch.records.len()).expect("a response is far below 4 GiB");
@@ -133,9 +133,11 @@ impl<'a, D: Disk> Rewriter<'a, D> {
         disk.sync_folder(&self.recovery.identity.folder)?;
         let file = disk.open(&self.path(hole.segment, names::LOG), Open::Create)?;
         let replaced = start..if hole.is_at_end { hole.bytes.end } else { end };
-        let mut old = vec![0; patch.records.len()];
-        let is_same = replaced == (start..end)
-            && file.read_uncached(start.into(), &mut old).is_ok_and(|read| old[..read] == patch.records[..]);
+        let read = || {
+            let mut held = vec![0; patch.records.len()];
+            file.read_uncached(start.into(), &mut held).ok().map(|length| (length, held))
+        };
+        let (has_same_size, before) = (replaced == (start..end), read());
         // The replacement is verified, and the old bytes may be unreadable.
         if let Err(error) = self.log.quarantine_tail(&file, replaced, patch.from, &self.permit) {
             self.notes.push(format!("failed to keep a copy of the damaged bytes: {error}"));
@@ -148,7 +150,7 @@ impl<'a, D: Disk> Rewriter<'a, D> {
         file.sync()?;
         disk.sync_folder(&self.recovery.identity.folder)?;
         (hole.bytes.start, hole.offsets.start, hole.neighbors.before, hole.lost_bytes) = (end, patch.to, 0, 0);
-        Ok(!is_same)
+        Ok(!has_same_size || read() != before)
     }
 
     fn remove_indexes(&self, base: Offset) -> Result<(), Error> {

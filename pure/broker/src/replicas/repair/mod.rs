@@ -159,9 +159,11 @@ impl Replicas {
         let has_cause = match stage {
             Stage::Unrepaired => has_new_damage,
             _ => {
+                // A copy has also replaced whatever caused a false alarm.
+                let is_copy = matches!(stage, Stage::Loading(Ending::Rebuilt));
                 plan.origin == Origin::Outdated
                     || plan.is_resurveyed
-                    || plan.survey.as_ref().is_some_and(|survey| survey.has_findings() && !survey.was_false_alarm())
+                    || plan.survey.as_ref().is_some_and(|it| it.has_findings() && (is_copy || !it.was_false_alarm()))
             }
         };
         types::mark!(

@@ -211,7 +211,8 @@ impl Plan {
         // Another survey would miss unlocated damage, whose signs the patch has removed.
         let may_be_intact = state.leader.is_none() && !self.is_resurveyed && !survey.has_unlocated_damage();
         let may_have_shrunk = situation.unsynced_from.is_some() || may_be_intact;
-        if may_have_shrunk && self.round.has_patched && survey.hole_after(Offset::ZERO).is_some() {
+        let has_changed = self.round.has_patched && !survey.was_false_alarm();
+        if may_have_shrunk && has_changed && survey.hole_after(Offset::ZERO).is_some() {
             self.is_resurveyed = true;
             self.end_round();
             return Next::Run(Action::Survey);
