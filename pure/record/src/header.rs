@@ -183,6 +183,12 @@ impl Header {
         Ok(header)
     }
 
+    /// Reads the fields of a damaged header without validating any. `None` if `bytes` are too few.
+    #[must_use]
+    pub fn parse_damaged(bytes: &[u8]) -> Option<Header> {
+        bytes.first_chunk().map(Header::view)
+    }
+
     /// Parses the header of a complete batch, and also returns its encoded records.
     #[inline]
     pub(crate) fn split(batch: &[u8]) -> Result<(Header, &[u8]), Invalid> {

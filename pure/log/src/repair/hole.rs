@@ -6,6 +6,9 @@ use record::{Batches, Header};
 use std::ops::Range;
 use types::{LeaderEpoch, Offset};
 
+/// A checksum field with so many flipped bits still identifies its batch. Another batch is that close once in eight million.
+const CRC_FLIPS_MAX: u32 = 2;
+
 /// Identifies a batch. Two logs that share it have the same history up to it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Anchor {
@@ -34,6 +37,8 @@ pub(super) struct Hole {
     pub anchor: Option<Anchor>,
     /// The last damaged batch whose header is legible. It stands in for the anchor if a source's log ends before that.
     pub claimed: Option<Anchor>,
+    /// The checksum fields of its last headers.
+    pub claimed_crcs: Vec<u32>,
     /// The survey's `compacted_to` at the end of its segment. It stays 0 in an only replica, and if the hole has no bytes.
     pub compacted_to: Offset,
     pub neighbors: Neighbors,
@@ -78,8 +83,8 @@ impl Hole {
     pub fn accept(&self, salvaged: &Salvaged, first: Offset, survey: &Survey) -> Option<Patch> {
         let anchor = self.anchor?;
         let last = Batches::new(&salvaged.records).flatten().last().map(|(header, _)| Anchor::of(&header));
-        let has_diverged =
-            salvaged.anchor.is_some_and(|it| it.epoch != anchor.epoch) && self.is_shared_up_to(anchor, last, survey);
+        let has_diverged = salvaged.anchor.is_some_and(|it| it.epoch != anchor.epoch)
+            && self.tolerates_divergence(anchor, last, survey);
         // A source that diverges only at the anchor counts as ending before it.
         let (source_anchor, neighbors) = match has_diverged {
             true => (None, Neighbors { after: 0, ..salvaged.neighbors }),
@@ -91,7 +96,7 @@ impl Hole {
         for batch in Batches::new(&records) {
             let (header, batch) = batch.ok()?;
             let fits = header.base_offset >= after && header.next_offset() <= self.offsets.end;
-            if !fits || !proof.covers(&header, anchor, survey) || !record::crc_matches(batch) {
+            if !fits || !self.is_own(&header, proof, survey) || !record::crc_matches(batch) {
                 return None;
             }
             is_complete &= header.base_offset <= after.max(survey.start) && !is_thinned(&header);
@@ -108,9 +113,10 @@ impl Hole {
         Some(Patch { from: self.offsets.start, first, records, to })
     }
 
-    /// If the epochs differ at the anchor, one of the logs continues with a deposed leader's batches. This returns whether the
-    /// summary, or the source's `last` batch for the hole, shows that the logs diverge only there.
-    fn is_shared_up_to(&self, anchor: Anchor, last: Option<Anchor>, survey: &Survey) -> bool {
+    /// If the epochs differ at the anchor, one of the logs continues with a deposed leader's batches. The source is still of
+    /// use if the summary confirms this log's epochs up to there, or its `last` batch for the hole is the last damaged one.
+    /// `is_own` then checks each batch.
+    fn tolerates_divergence(&self, anchor: Anchor, last: Option<Anchor>, survey: &Survey) -> bool {
         let ends_alike = last == self.claimed && last.is_some_and(|it| has_stored_epoch(it, survey));
         has_stored_epoch(anchor, survey) && (survey.stored_epochs.offsets.contains(&anchor.offset) || ends_alike)
     }
@@ -123,6 +129,27 @@ impl Hole {
             None if last.is_some() && last == self.claimed => Some(Proof::SharedBatch),
             None => Some(Proof::SameLeader),
         }
+    }
+
+    /// Whether `proof` covers a source's batch.
+    fn is_own(&self, header: &Header, proof: Proof, survey: &Survey) -> bool {
+        let is_covered = self.anchor.is_some_and(|anchor| match proof {
+            Proof::SharedBatch => header.leader_epoch <= anchor.epoch,
+            Proof::SameLeader => {
+                header.leader_epoch == anchor.epoch
+                    || has_stored_epoch(anchor, survey) && self.had_epoch_of(Anchor::of(header), survey)
+            }
+        });
+        // Only compaction explains that this log has started an epoch too early.
+        is_covered && (survey.may_have_gaps() || survey.stored_epochs.check(header).is_ok())
+    }
+
+    /// Whether this log had the batch's offset from the same leader. No checksum covers `leader-epoch-checkpoint`, so the
+    /// summary or the damaged bytes must confirm it: a raised start of the next epoch would let a deposed leader's batch in.
+    fn had_epoch_of(&self, batch: Anchor, survey: &Survey) -> bool {
+        let is_alike = |crc: &u32| (crc ^ batch.crc).count_ones() <= CRC_FLIPS_MAX;
+        has_stored_epoch(batch, survey)
+            && (survey.stored_epochs.offsets.contains(&batch.offset) || self.claimed_crcs.iter().any(is_alike))
     }
 
     /// The offset from which the hole remains, if the offer is acceptable.
@@ -159,20 +186,6 @@ struct Offer {
     is_complete: bool,
     /// They are all that the source has for the hole.
     is_whole: bool,
-}
-
-impl Proof {
-    fn covers(self, header: &Header, anchor: Anchor, survey: &Survey) -> bool {
-        let is_own = match self {
-            Proof::SharedBatch => header.leader_epoch <= anchor.epoch,
-            Proof::SameLeader => {
-                header.leader_epoch == anchor.epoch
-                    || has_stored_epoch(anchor, survey) && has_stored_epoch(Anchor::of(header), survey)
-            }
-        };
-        // Only compaction explains that this log has started an epoch too early.
-        is_own && (survey.may_have_gaps() || survey.stored_epochs.check(header).is_ok())
-    }
 }
 
 /// Whether the log's leader epoch checkpoint has the batch's epoch at its offset, and is not in doubt there.

@@ -3,9 +3,9 @@
 //! No checksum covers a base offset. A gap before a batch is harmless if compaction has left it, or if damaged batches hold its
 //! offsets. Otherwise the base offset was raised, and the log would seem to have records that all other replicas lack.
 //!
-//! For example, a replicated log without compaction has an illegible header behind offset 9, and then a batch at 20. If the next
-//! batches are at 21, 22 and 23, they confirm it (`ContinuedInOrder`). If it is the last batch, the illegible bytes must be able
-//! to hold ten records (`FitsHole`).
+//! For example, a replicated log without compaction has an illegible header behind offset 9, and then a batch at 20. Nothing says
+//! where its segment ends. If the next batches are at 21, 22 and 23, they confirm it (`ContinuedInOrder`). If it is the last
+//! batch, the illegible bytes must be able to hold ten records (`FitsHole`).
 
 /// One column of the table.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -23,7 +23,7 @@ pub(super) enum LogKind {
 pub(super) enum Fact {
     /// No hole precedes it, an illegible header follows, and the next intact batch has some of its offsets or those of the gap.
     OverlappedBehindDamage,
-    /// It ends at the summary's end offset and position.
+    /// It ends at the summary's end offset and, in a replicated log, at its position.
     EndsAtSummary,
     Bounded,
     /// A legible header follows it.

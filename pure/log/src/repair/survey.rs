@@ -3,7 +3,7 @@
 use super::hole::{Anchor, Hole, Patch, is_thinned};
 use super::neighbors::{self, Neighbors};
 use super::offset_gap::{Fact, LogKind, Verdict};
-use super::walk::{Part, Place, Walk, reach};
+use super::walk::{Claimed, Part, Place, Walk, reach};
 use super::{Salvaged, Wanted};
 use crate::epochs::{Epochs, KnownEpochs};
 use crate::recovery::audit::{self, Audit};
@@ -50,7 +50,7 @@ pub struct Survey {
     pub(super) outdated_sizes: Vec<Offset>,
     /// It had a hole or a damaged tail when it was taken.
     has_findings: bool,
-    /// Whether any patch has differed from the bytes that it replaced. `None` before the first patch.
+    /// Whether any patch has changed what the disk returns. `None` before the first patch.
     pub(super) has_changed_bytes: Option<bool>,
 }
 
@@ -158,7 +158,7 @@ impl Survey {
         self.is_compacted || self.compacted_to > Offset::ZERO
     }
 
-    /// Whether the patches have only written bytes that were there already, so that the fault is in another file.
+    /// Whether the patches have changed nothing, so that the fault is in another file or the disk does not keep them.
     #[must_use]
     pub fn was_false_alarm(&self) -> bool {
         self.has_changed_bytes == Some(false)
@@ -473,10 +473,12 @@ impl<D: Disk> Surveyor<'_, D> {
     /// Remembers the last batch of a hole that ends here, unless that may be a truncated one which a lost write has brought back.
     fn note_claimed(&mut self, walk: &mut Walk<'_, D::File>, segment: Offset) {
         let Some(bytes) = self.open_hole(segment).map(|hole| hole.bytes.clone()) else { return };
-        let claimed = walk.claimed(bytes).last;
+        let Claimed { last, crcs, .. } = walk.claimed(bytes);
         let is_current = |it: &Anchor| self.survey.stored_epochs.all.at(it.offset) <= Some(it.epoch);
-        let claimed = claimed.map(|it| Anchor::of(&it.header)).filter(is_current);
-        self.open_hole(segment).into_iter().for_each(|hole| hole.claimed = claimed);
+        let claimed = last.map(|it| Anchor::of(&it.header)).filter(is_current);
+        if let Some(hole) = self.open_hole(segment) {
+            (hole.claimed, hole.claimed_crcs) = (claimed, crcs.into());
+        }
     }
 
     /// The last hole, if it is in `segment` and no intact batch has followed it.
@@ -514,6 +516,7 @@ impl<D: Disk> Surveyor<'_, D> {
             offsets,
             anchor: None,
             claimed: None,
+            claimed_crcs: Vec::new(),
             compacted_to: Offset::ZERO,
             neighbors,
             lost_bytes: 0,

@@ -14,6 +14,7 @@ use crate::segment::list::Digest;
 use crate::segment::order;
 use crate::segment::scan::Found;
 use record::{HEADER_BYTES, Header};
+use std::collections::VecDeque;
 use std::ops::Range;
 use types::{LeaderEpoch, Offset};
 
@@ -24,6 +25,9 @@ const PLAUSIBLE_BYTES_MAX: usize = 8 << 20;
 const LOOKAHEAD: usize = 3;
 /// More than any codec achieves, because each record has another offset delta.
 const RECORDS_PER_BYTE_MAX: usize = 16;
+
+/// How many checksums of damaged batches are remembered for each hole.
+const CRCS_MAX: usize = 32;
 
 /// A position between two batches.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -53,6 +57,8 @@ pub(crate) struct Claimed {
     /// Absent if its checksum matches. Its base offset or epoch is then what is wrong, or a lost write has brought it back.
     pub last: Option<Found>,
     pub records: i64,
+    /// The checksum fields of the last headers, including illegible ones whose position is known.
+    pub crcs: VecDeque<u32>,
     /// Those that belong to none of the headers.
     illegible_bytes: usize,
 }
@@ -188,10 +194,12 @@ impl<'a, F: DiskFile> Walk<'a, F> {
         let (mut claimed, mut covered_to) = (Claimed::default(), bytes.start as usize);
         for position in bytes.clone() {
             let header = Header::parse_lenient(self.read(position, HEADER_BYTES)).ok();
-            let Some(header) = header.filter(|it| it.record_count > 0 && it.last_offset_delta == it.record_count - 1)
-            else {
-                continue;
-            };
+            let header = header.filter(|it| it.record_count > 0 && it.last_offset_delta == it.record_count - 1);
+            if header.is_some() || position as usize == covered_to {
+                claimed.crcs.drain(..claimed.crcs.len().saturating_sub(CRCS_MAX - 1));
+                claimed.crcs.extend(Header::parse_damaged(self.read(position, HEADER_BYTES)).map(|it| it.crc));
+            }
+            let Some(header) = header else { continue };
             claimed.illegible_bytes += self.illegible_bytes(claimed.last, covered_to, position);
             claimed.records += i64::from(header.record_count);
             (claimed.last, covered_to) = (Some(Found { position, header }), position as usize + header.size_bytes());

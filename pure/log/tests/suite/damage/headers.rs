@@ -12,6 +12,7 @@ const LENGTH: usize = 11;
 const EPOCH_SIGN: usize = 12;
 const EPOCH: usize = 15;
 const MAGIC: usize = 16;
+const CRC: usize = 20;
 const LAST_OFFSET_DELTA: usize = 26;
 const VALUE: usize = 80;
 
@@ -426,6 +427,55 @@ fn an_epoch_checkpoint_that_the_summary_contradicts_does_not_vouch_for_a_source(
     let survey = step_with((&checkpoint, Trust::Killed), &disk_with(&damaged), 1, Action::Survey);
     let wanted = survey.hole_after(Offset::ZERO).unwrap();
     assert!(survey.accept(&wanted, &salvage(&source, &wanted)).is_none());
+}
+
+#[test]
+fn an_epoch_checkpoint_that_no_summary_covers_needs_the_damaged_bytes_to_vouch_for_a_source() {
+    let epochs = [0, 0, 0, 0, 1, 1];
+    let is_filled = |offset: usize, field: usize, source: &Writer, epoch_checkpoint: &str| {
+        let mut damaged = flipped(&epochs, &[(offset, field, 1), (offset, VALUE, 1)]);
+        damaged.insert(EPOCH_CHECKPOINT.to_owned(), epoch_checkpoint.into());
+        let survey = step(&disk_with(&damaged), 1, Action::Survey);
+        let wanted = survey.hole_after(Offset::ZERO).unwrap();
+        survey.accept(&wanted, &salvage(source, &wanted)).is_some()
+    };
+    let (behind, mut deposed) = (written(&epochs[..4]), written(&epochs[..4]));
+    deposed.update(1, 3);
+    for field in [BASE_OFFSET, LENGTH, EPOCH, MAGIC, CRC, LAST_OFFSET_DELTA, VALUE + 1] {
+        assert!(is_filled(3, field, &behind, "0\n2\n0 0\n1 4\n"), "{field}");
+        assert!(!is_filled(4, field, &deposed, "0\n2\n0 0\n1 5\n"), "{field}");
+    }
+}
+
+#[test]
+fn a_patch_corrects_an_epoch_that_the_checkpoint_starts_too_late() {
+    let epochs = [0, 0, 1, 1, 1];
+    let (source, mut damaged) = (written(&epochs), flipped(&epochs, &[(2, EPOCH_SIGN, 128)]));
+    // As recovery rebuilds it from these batches.
+    damaged.insert(EPOCH_CHECKPOINT.to_owned(), "0\n2\n0 0\n1 3\n".into());
+    let disk = disk_with(&damaged);
+    let survey = step(&disk, 1, Action::Survey);
+    let wanted = survey.hole_after(Offset::ZERO).unwrap();
+    let patch = survey.accept(&wanted, &salvage(&source, &wanted)).unwrap();
+    step(&disk, 1, Action::Patch(survey, patch));
+    assert_eq!(files(&disk)[EPOCH_CHECKPOINT], files(&source.disk)[EPOCH_CHECKPOINT]);
+    assert_eq!(report(&step(&disk, 1, Action::Survey)), "end 5 in epoch 1, holes []");
+}
+
+#[test]
+fn a_patch_that_changes_nothing_is_a_false_alarm() {
+    let (source, disk) = (written(&[0; 4]), disk_with(&flipped(&[0; 4], &[(1, VALUE, 1)])));
+    let survey = step(&disk, 0, Action::Survey);
+    let wanted = survey.hole_after(Offset::ZERO).unwrap();
+    let is_false_alarm = || {
+        let patch = survey.accept(&wanted, &salvage(&source, &wanted)).unwrap();
+        step(&disk, 0, Action::Patch(survey.clone(), patch)).was_false_alarm()
+    };
+    assert_eq!([is_false_alarm(), is_false_alarm()], [false, true]);
+    // The write does not make a bad sector readable.
+    let (operation, path, kind) = (log::Operation::Read, FIRST.to_owned(), log::ErrorKind::Failed);
+    disk.inject(log::Fault { operation, path, kind, after: 0, times: u32::MAX, torn_bytes: 0 });
+    assert!(is_false_alarm());
 }
 
 #[test]
