@@ -545,6 +545,24 @@ fn quarantined_records_that_the_leader_lacks_are_named() {
 }
 
 #[test]
+fn a_quarantined_record_in_a_gap_of_a_compacted_leader_is_not_reported_as_lost() {
+    let mut world = start(COMPACTED);
+    produce(&world, "a b c d e f", "x");
+    lose_segment(&mut world, 2);
+    shell(&world, "cd copy/lakes-0 && mv 00000000000000000002.log 00000000000000000002.log.1.quarantined");
+    check(
+        &world,
+        "copy/lakes-0",
+        expect![[r#"
+        records    4 matching, 0 deleted, 0 compacted
+        problem    2 records from offset 2 to 3 are only in quarantined files; move those elsewhere, and compare again
+        verdict    inconclusive
+        exit 5
+    "#]],
+    );
+}
+
+#[test]
 fn a_base_offset_beyond_its_segment_is_damage() {
     let mut world = start("");
     produce(&world, "a b c d", "x");

@@ -7,7 +7,7 @@
 use super::inconclusive;
 use super::leader::Leader;
 use super::record::{Record, decode};
-use super::report::Report;
+use super::report::{Report, Source};
 use std::collections::HashMap;
 use terminal::error::CliError;
 use vltava_client::Offset;
@@ -19,6 +19,7 @@ const ENTRY_BYTES: usize = 96;
 #[derive(Clone, Copy)]
 struct Absent {
     offset: Offset,
+    source: Source,
     is_expired_tombstone: bool,
 }
 
@@ -48,13 +49,13 @@ impl Compaction {
     }
 
     /// Notes a record that the leader does not have, other than a marker.
-    pub fn note_absent(&mut self, record: Record, is_expired_tombstone: bool) -> Result<(), CliError> {
+    pub fn note_absent(&mut self, record: Record, source: Source, is_expired_tombstone: bool) -> Result<(), CliError> {
         let Some(key) = record.key else {
             self.removed += 1;
             return Ok(());
         };
         self.bytes += key.len() + ENTRY_BYTES;
-        let absent = Absent { offset: record.offset, is_expired_tombstone };
+        let absent = Absent { offset: record.offset, source, is_expired_tombstone };
         match record.transaction {
             Some(producer) => self.transactions.entry(producer).or_default().absent.push((key, absent)),
             None => self.insert(key, absent),
@@ -99,6 +100,7 @@ impl Compaction {
         self.assume_committed();
         let latest = self.latest_offsets(leader).await?;
         for (key, absent) in &self.keys {
+            report.source = absent.source;
             // Without its tombstone, an earlier record of the key would be visible again.
             match latest.get(key.as_slice()).map_or(absent.is_expired_tombstone, |latest| *latest > absent.offset) {
                 true => report.compacted += 1,

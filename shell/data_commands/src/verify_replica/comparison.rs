@@ -148,7 +148,7 @@ impl<'a> Comparison<'a> {
             None if record.marker.is_some() => self.report.compacted += 1,
             None => {
                 let is_expired = record.value.is_none() && self.retention.has_tombstone_expired(record.timestamp);
-                self.compaction.note_absent(record, is_expired)?;
+                self.compaction.note_absent(record, self.report.source, is_expired)?;
             }
         }
         Ok(())
