@@ -24,7 +24,9 @@ use crate::interface::Level;
 use crate::interface::balancer::{LoadReport, PlanView, Remaining};
 use crate::interface::job::{Job, JobFor};
 use crate::interface::metrics::HealthIssue;
-use metadata::balancer::{Absent, Load, Mode, Move, Orders, Plan, Policy, Reason, ReplicaLoad, Situation, started};
+use metadata::balancer::{
+    Absent, Load, Mode, Move, Orders, Plan, Policy, Reason, ReplicaLoad, Situation, absence, started,
+};
 use metadata::condition::Condition;
 use metadata::cordon::is_cordoned;
 use metadata::{Image, upgrade};
@@ -352,12 +354,12 @@ impl Balancer {
         let is_obsolete = |step: &&Move| {
             let is_cancelled = step.reason == Reason::Decommission && !policy.decommissioned.contains(&step.from);
             let is_target_lost = policy.decommissioned.contains(&step.to) || self.is_gone(Absent::Broker(step.to));
-            let directory = image.partition(step.partition).and_then(|state| state.directory(step.to));
+            // An unfinished copy is not worth waiting for its directory.
+            let absence = image.partition(step.partition).and_then(|state| absence(&image, state, step.to));
+            let has_target_failed = matches!(absence, Some(Absent::Directory(..)));
+            types::mark!("move-to-failed-directory", has_target_failed);
             let is_target_full = self.reports.get(&step.to).is_some_and(|it| it.load.is_full_for(step.partition));
-            is_cancelled
-                || is_target_lost
-                || is_target_full
-                || directory.is_some_and(|id| self.is_gone(Absent::Directory(step.to, id)))
+            is_cancelled || is_target_lost || is_target_full || has_target_failed
         };
         // Without a leader, a move copies nothing, and must not keep others from starting.
         running.retain(|step| image.partition(step.partition).is_some_and(|state| state.leader.is_some()));

@@ -573,6 +573,18 @@ fn a_disk_that_fails_during_a_long_decommission_is_noticed() {
 }
 
 #[test]
+fn a_move_to_a_disk_that_fails_goes_to_another_without_the_healing_delay() {
+    let mut brokers = start(2, 1, &[("vltava.balancing.bytes.per.second", "1000")]);
+    configure(&mut brokers, "vltava.healing.delay.ms", "3600000");
+    configure(&mut brokers, DECOMMISSIONED, "3");
+    brokers.sleep_ms(5000);
+    crate::directories::fail(&brokers, 4, 1);
+    configure(&mut brokers, "vltava.balancing.bytes.per.second", "1000000");
+    brokers.sleep_ms(60_000);
+    assert_eq!(counts(&mut brokers)[2..4], [0, 20], "{}", brokers.lines.join("\n"));
+}
+
+#[test]
 fn a_move_to_a_disk_that_fills_goes_to_another() {
     let mut brokers = start(1, 2, &[("vltava.balancing.bytes.per.second", "1000")]);
     let values: Vec<String> = (0..10).map(value).collect();

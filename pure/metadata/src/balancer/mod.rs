@@ -39,7 +39,7 @@ mod topics;
 
 pub use directories::next_directory_move;
 pub use leaders::Leaders;
-pub use planner::{Plan, Situation, titles};
+pub use planner::{Plan, Situation, absence, titles};
 pub use policy::{DECOMMISSIONED, Mode, Policy, RATE, TOPIC_SETTING, is_decommissioned};
 pub(crate) use policy::{advise_record, decommissioned, is_pinned, pin_record};
 pub use requested::{Assigned, Assignment, Replacement};

@@ -347,8 +347,10 @@ fn even_out(layout: &mut Layout<'_>, tolerance_bytes: u64) {
     }
 }
 
-/// A replica that is offline for damage is left to its repair, because it may have records that the others lack.
-fn absence(image: &Image, state: &Partition, node: NodeId) -> Option<Absent> {
+/// The broker or log directory whose failure keeps a replica offline. One that is offline for damage is left to its repair, because
+/// it may have records that the others lack.
+#[must_use]
+pub fn absence(image: &Image, state: &Partition, node: NodeId) -> Option<Absent> {
     let Some(broker) = image.broker(node).filter(|it| it.is_alive()) else { return Some(Absent::Broker(node)) };
     let failed = state.directory(node).filter(|id| !broker.is_online(*id) && !image.is_lost(*id));
     failed.map(|id| Absent::Directory(node, id))
