@@ -52,7 +52,7 @@ pub enum Completeness {
     Unverified,
     /// It started empty, and its earlier records are gone with their disk.
     Replaced,
-    /// It has led, or reached its leader's high watermark, since it was opened.
+    /// It has led, or reached its leader's high watermark, since it was opened. Or its partition was created during this run.
     Verified,
 }
 
@@ -159,6 +159,11 @@ impl<D: Disk> Replica<D> {
     #[must_use]
     pub fn completeness(&self) -> Completeness {
         self.completeness
+    }
+
+    /// Its partition was created during this run, so no restart can have lost a record of it.
+    pub fn set_new(&mut self) {
+        self.completeness = Completeness::Verified;
     }
 
     /// See [`Completeness::Replaced`].

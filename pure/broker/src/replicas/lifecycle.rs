@@ -177,6 +177,8 @@ impl Replicas {
         let mut replica = open_replica(context, log, Offset::ZERO);
         if is_lost {
             replica.set_replaced();
+        } else if self.unapplied.created.remove(&partition) {
+            replica.set_new();
         }
         self.table.insert(partition, topic, directory, State::Online(replica));
         self.directories.preferred.remove(&partition);

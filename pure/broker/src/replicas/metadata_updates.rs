@@ -9,7 +9,7 @@ use crate::replicas::{Event, Replicas, retention_pause};
 use coordinator::group::DeletedTopic;
 use metadata::config::ResourceKind;
 use metadata::names;
-use metadata::{Delta, Topic, TopicChange};
+use metadata::{Delta, Image, Topic, TopicChange};
 use replica::{Completeness, Following, Leadership};
 use std::collections::BTreeSet;
 use types::{ErrorCode, PartitionEpoch, PartitionIndex, ShardId, Text, TopicId, TopicPartition};
@@ -23,6 +23,8 @@ pub(crate) struct Unapplied {
     /// These come first, because a new partition may need the name of their directory.
     removals: BTreeSet<TopicPartition>,
     updates: BTreeSet<TopicPartition>,
+    /// The updates of partitions that did not exist when this node started.
+    pub(super) created: BTreeSet<TopicPartition>,
     /// The images to acknowledge to shard 0 once all their slices are applied. `Some` while a `Message::ApplySlice` is on its way.
     unacknowledged: Option<Vec<u64>>,
 }
@@ -59,8 +61,8 @@ pub(super) struct Placed {
 }
 
 impl Replicas {
-    /// Applies a metadata delta to this shard's replicas. Returns the deleted topics.
-    pub(crate) fn apply(&mut self, context: &mut Context, delta: &Delta) -> Vec<DeletedTopic> {
+    /// Applies a metadata delta, which follows the image `last`, to this shard's replicas. Returns the deleted topics.
+    pub(crate) fn apply(&mut self, context: &mut Context, last: &Image, delta: &Delta) -> Vec<DeletedTopic> {
         self.partition_memory.charge(context);
         if context.is_control_shard() {
             return Vec::new();
@@ -91,13 +93,13 @@ impl Replicas {
             match change {
                 TopicChange::Created => {
                     debug_assert!(!self.table.has_topic(id), "a topic is created once");
-                    self.note_changed(context, id, topic, topic.into_iter().flat_map(all));
+                    self.note_changed((context, last), id, topic, topic.into_iter().flat_map(all));
                 }
-                TopicChange::Changed(indexes) => self.note_changed(context, id, topic, indexes.iter().copied()),
+                TopicChange::Changed(indexes) => self.note_changed((context, last), id, topic, indexes.iter().copied()),
                 TopicChange::Deleted(topic) => {
                     self.configs.forget(id);
                     self.directories.preferred.retain(|partition, _| partition.topic != id);
-                    self.note_changed(context, id, None, all(topic));
+                    self.note_changed((context, last), id, None, all(topic));
                     deleted.push(DeletedTopic { name: topic.name.clone(), id });
                 }
             }
@@ -111,7 +113,7 @@ impl Replicas {
 
     fn note_changed(
         &mut self,
-        context: &mut Context,
+        (context, last): (&mut Context, &Image),
         id: TopicId,
         topic: Option<&Topic>,
         indexes: impl Iterator<Item = PartitionIndex>,
@@ -124,6 +126,9 @@ impl Replicas {
             }
             let is_placed = topic.is_some_and(|topic| has_replica(context, topic, partition.partition));
             let is_active = self.table.hosted(partition).map(|entry| entry.is_active());
+            if is_placed && last.partition(partition).is_none() {
+                self.unapplied.created.insert(partition);
+            }
             match (is_placed, is_active) {
                 (true, Some(is_active)) if is_active || is_internal => self.reconcile(context, partition),
                 (true, _) => drop(self.unapplied.updates.insert(partition)),
@@ -138,6 +143,9 @@ impl Replicas {
             let next = self.unapplied.removals.pop_first().or_else(|| self.unapplied.updates.pop_first());
             let Some(partition) = next else { break };
             self.reconcile(context, partition);
+        }
+        if self.unapplied.is_empty() {
+            self.unapplied.created.clear();
         }
         self.advance_phase(context);
     }

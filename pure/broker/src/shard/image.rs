@@ -56,7 +56,7 @@ impl Shard {
         }
         self.checkpoints.choose_format(&self.context);
         self.replicas.count_isr_changes(&mut self.context, &last, delta);
-        let deleted = self.replicas.apply(&mut self.context, delta);
+        let deleted = self.replicas.apply(&mut self.context, &last, delta);
         // Shard 0 responds to the request that made the change without waiting for itself.
         while self.context.me == ShardId(0) && !self.replicas.unapplied.is_empty() {
             self.replicas.apply_slice(&mut self.context);

@@ -24,8 +24,8 @@ const LEADER_REPORT_MS: u64 = 5_000;
 pub enum LogCondition {
     /// It is offline for another reason than damage, so nothing is known about it.
     Offline,
-    /// It has led, or caught up with a leader, at some time since its broker opened it, so the last restart has left
-    /// no unnoticed loss. This says nothing about its checksums.
+    /// It has led, or caught up with a leader, at some time since its broker opened it, or its partition is newer than
+    /// the last restart. So that restart has left no unnoticed loss. This says nothing about its checksums.
     Verified,
     /// It was loaded without a finding, but has neither led nor caught up with a leader since.
     Unverified,

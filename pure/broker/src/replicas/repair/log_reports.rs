@@ -169,6 +169,7 @@ impl Replicas {
             (Some(_), Completeness::Replaced) if may_be_unmounted() => LogCondition::Missing,
             (Some(_), Completeness::Replaced) => LogCondition::Replaced,
         };
+        types::mark!("new-replica-vouches-for-itself", condition == LogCondition::Verified && !replica.has_served());
         let (repair, unreadable) =
             (self.table.peek_repair(partition), self.repairs.unreadable_offsets(&self.table, partition));
         let is_trusted = state.counts_on(context.node.id) || repair.is_some_and(|it| it.plan.needs_new_epoch(state));

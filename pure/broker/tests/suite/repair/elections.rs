@@ -362,6 +362,25 @@ fn an_older_copy_of_an_additional_disk_waits_for_the_other_replicas() {
     assert_eq!(fetch(&mut brokers, 2, "t", 0), Ok(vec!["a".to_owned(), "b".to_owned()]));
 }
 
+#[test]
+fn an_eligible_replica_that_has_never_fetched_leads_if_its_partition_is_newer_than_its_start() {
+    let mut brokers = Brokers::start(3, 1, 1, &[]);
+    brokers.sleep_ms(5000);
+    brokers.hold(3, 20_000);
+    create_topic(&mut brokers, "t", &[&[2, 3]], &[("min.insync.replicas", "2")]);
+    for _ in 0..2 {
+        let mut batch = record::Builder::new(Default::default());
+        batch.append(brokers.now.wall, None, Some(b"uncommitted"), &[]);
+        brokers.exchange(2, 9, &crate::requests::produce("t", 0, 1, batch.finish()));
+    }
+    brokers.sleep_ms(12_000);
+    brokers.kill(2);
+    brokers.disks[1][0].rot("t-0/00000000000000000000.log", 70, 1);
+    brokers.restart(2, &[0]);
+    brokers.sleep_ms(15_000);
+    assert_eq!(partitions(&mut brokers, 1, "t")[0].isr_nodes.len(), 2, "{}", brokers.lines.join("\n"));
+}
+
 /// Kills the leader with six records that only it has, and returns it and its followers.
 pub(super) fn depose_with_uncommitted_tail(cluster: &mut Cluster) -> (i32, [i32; 2]) {
     let (leader, followers) = (cluster.leader(), cluster.followers());
