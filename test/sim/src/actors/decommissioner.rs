@@ -16,6 +16,8 @@ const TIMEOUT_MS: u64 = 1000;
 
 /// After this many polls in a row, a partition that is in sync on every broker is not just finishing a move.
 const BLOCKED_POLLS: u32 = 8;
+/// No topic here has a higher `min.insync.replicas`.
+const ISR_MIN: usize = 2;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Stage {
@@ -44,6 +46,8 @@ pub struct Decommissioner {
     replacements: Vec<ReassignableTopic>,
     /// How many polls in a row have found the broker with a failed directory.
     failed_polls: u32,
+    /// The partitions whose replica on the broker was offline at the last poll.
+    offline: Vec<(Text, PartitionIndex)>,
 }
 
 impl Decommissioner {
@@ -62,6 +66,7 @@ impl Decommissioner {
             may_shrink: false,
             replacements: Vec::new(),
             failed_polls: 0,
+            offline: Vec::new(),
         }
     }
 
@@ -96,8 +101,13 @@ impl Decommissioner {
 
     fn note_blocked(&mut self, response: &MetadataResponse) {
         let replicas = Some(Vec::from_iter(self.nodes[1..].iter().map(|node| node.0)));
+        let node = self.node().0;
         self.shrinks.clear();
+        self.offline.clear();
         for topic in &response.topics {
+            let offline = topic.partitions.iter().filter(|it| it.offline_replicas.contains(&node));
+            self.offline
+                .extend(offline.filter_map(|it| Some((topic.name.clone()?, PartitionIndex(it.partition_index)))));
             let blocked = topic.partitions.iter().filter(|it| it.isr_nodes.len() == self.nodes.len());
             let was_cancelled =
                 |index| topic.name.clone().is_some_and(|name| self.oracle.borrow().cancelled.contains(&(name, index)));
@@ -115,7 +125,8 @@ impl Decommissioner {
         self.failed_polls = if has_failed_directory { self.failed_polls + 1 } else { 0 };
     }
 
-    /// A reassignment waits for the replicas that it adds and, if it lowers the replication factor, for all that it keeps.
+    /// A reassignment waits for the replicas that it adds. It waits for one that it keeps if it lowers the replication factor, or if
+    /// the others are fewer than `min.insync.replicas`.
     fn note_waiting(&mut self, response: &ListPartitionReassignmentsResponse) {
         let (node, oracle) = (self.node().0, self.oracle.borrow());
         let others = Vec::from_iter(self.nodes.iter().map(|it| it.0).filter(|it| *it != node));
@@ -124,8 +135,10 @@ impl Decommissioner {
             let waiting = topic.partitions.iter().filter(|it| {
                 let partition = (topic.name.clone(), PartitionIndex(it.partition_index));
                 let is_kept = it.replicas.contains(&node) && !it.removing_replicas.contains(&node);
-                let is_lowering = it.adding_replicas.len() < it.removing_replicas.len();
-                (it.adding_replicas.contains(&node) || is_kept && is_lowering)
+                let others = it.replicas.iter().filter(|id| **id != node && !it.removing_replicas.contains(id)).count();
+                let is_needed = it.adding_replicas.len() < it.removing_replicas.len() || others < ISR_MIN;
+                (it.adding_replicas.contains(&node) || is_kept && is_needed)
+                    && self.offline.contains(&partition)
                     && oracle.excused.as_ref().is_some_and(|excused| excused.covers(node, &partition))
             });
             self.replacements.extend(waiting.map(|it| {

@@ -178,6 +178,9 @@ impl Cluster {
                 world.run(world.now().at.plus_ms(200));
                 let problems = self.problems(world);
                 let late = world.now().at >= since.plus_ms(RECOVERY_MS);
+                if late {
+                    super::replica_dump::print(world, &problems);
+                }
                 assert!(
                     !late,
                     "unhealthy {RECOVERY_MS} ms after the last fault, apart from the failed directory: {problems:?}"

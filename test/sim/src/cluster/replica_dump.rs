@@ -15,8 +15,14 @@ pub(super) fn expect_none(world: &Sim, problems: &[String]) {
 }
 
 /// `problems` name partitions as their directories are named.
-fn print(world: &Sim, problems: &[String]) {
+pub(super) fn print(world: &Sim, problems: &[String]) {
     let say = |line: String| world.trace.say(world.now().at, format_args!("{line}"));
+    for topic in newest_image(world).into_iter().flat_map(Image::topics).filter(|_| !problems.is_empty()) {
+        let states = (0..topic.partition_count()).filter_map(|at| Some((at, topic.partition(PartitionIndex(at))?)));
+        for (at, state) in states.filter(|(_, state)| state.is_reassigning()) {
+            say(format!("{}-{at} is being reassigned: {state:?}", topic.name));
+        }
+    }
     for name in BTreeSet::from_iter(problems.iter().flat_map(|problem| problem.split(' '))) {
         let Some(state) = newest_state(world, name) else { continue };
         say(format!("{name} is {state:?}"));
