@@ -32,14 +32,12 @@ pub(super) enum Fact {
     BehindHole,
     /// Its segment is bounded, and earlier gaps show that the topic was compacted once.
     BoundedBehindGaps,
-    /// Its segment is bounded, and the walk has compared it with the segment's end or, if no hole precedes it, with the next batch.
-    ComparedByWalk,
+    /// It is the last batch of a bounded segment, so the walk has compared it with that segment's end.
+    EndsBoundedSegment,
     /// The next batches have higher offsets. Behind a hole that takes several, because one may have the same flipped bit.
     ContinuedInOrder,
-    /// The hole before it is in its segment, and can hold the offsets of the gap.
+    /// The hole before it is in its segment, and can hold the offsets of the gap. One in an earlier segment ends at this one's base offset.
     FitsHole,
-    /// The hole before it is in an earlier segment.
-    BehindHoleOfEarlierSegment,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -50,20 +48,19 @@ pub(super) enum Verdict {
 
 /// The first row whose cell is not empty and whose fact holds decides. If none does, the batch is damaged.
 #[rustfmt::skip]
-const RULES: [(Fact, [Option<Verdict>; 3]); 10] = {
+const RULES: [(Fact, [Option<Verdict>; 3]); 9] = {
     use Verdict::{Damaged, Intact};
     [
-        //                                  OnlyReplica   Compacted      Dense
-        (Fact::OverlappedBehindDamage,     [None,         Some(Damaged), Some(Damaged)]),
-        (Fact::EndsAtSummary,              [Some(Intact), Some(Intact),  Some(Intact)]),
-        (Fact::Bounded,                    [Some(Intact), Some(Intact),  None]),
-        (Fact::Followed,                   [Some(Intact), Some(Intact),  None]),
-        (Fact::BehindHole,                 [Some(Intact), Some(Intact),  None]),
-        (Fact::BoundedBehindGaps,          [None,         None,          Some(Intact)]),
-        (Fact::ComparedByWalk,             [None,         None,          Some(Intact)]),
-        (Fact::ContinuedInOrder,           [None,         None,          Some(Intact)]),
-        (Fact::FitsHole,                   [None,         None,          Some(Intact)]),
-        (Fact::BehindHoleOfEarlierSegment, [None,         None,          Some(Intact)]),
+        //                              OnlyReplica   Compacted      Dense
+        (Fact::OverlappedBehindDamage, [None,         Some(Damaged), Some(Damaged)]),
+        (Fact::EndsAtSummary,          [Some(Intact), Some(Intact),  Some(Intact)]),
+        (Fact::Bounded,                [Some(Intact), Some(Intact),  None]),
+        (Fact::Followed,               [Some(Intact), Some(Intact),  None]),
+        (Fact::BehindHole,             [Some(Intact), Some(Intact),  None]),
+        (Fact::BoundedBehindGaps,      [None,         None,          Some(Intact)]),
+        (Fact::EndsBoundedSegment,     [None,         None,          Some(Intact)]),
+        (Fact::ContinuedInOrder,       [None,         None,          Some(Intact)]),
+        (Fact::FitsHole,               [None,         None,          Some(Intact)]),
     ]
 };
 

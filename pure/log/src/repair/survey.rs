@@ -38,6 +38,9 @@ pub struct Survey {
     pub(super) epochs: Epochs,
     /// From `leader-epoch-checkpoint` and the segment list, and known as far as the summary confirms them.
     pub(super) stored_epochs: KnownEpochs,
+    /// Where the summary shows that `stored_epochs` are undamaged. That holds also for an only replica and for Kafka's records,
+    /// whose batches they do not bind.
+    pub(super) undamaged_epochs: Range<Offset>,
     /// Below this offset, the summary contradicts `stored_epochs`, so the file may be damaged.
     pub(super) doubted_epochs_end: Offset,
     pub(super) is_compacted: bool,
@@ -84,13 +87,15 @@ impl Survey {
         let audit = Audit::new(recovery, (evidence, list), &contents, None)?;
         let confirmed = audit.confirmed_epochs(recovery.trust, &stored);
         survey.doubted_epochs_end = evidence.summary.filter(|_| confirmed.is_none()).map_or(Offset::ZERO, |it| it.end);
-        let confirmed = confirmed.filter(|_| !evidence.is_only_replica);
         // A truncation may have replaced the uncommitted batches, and a power loss may have undone the entry of their epoch. If the
         // segment still has its listed size, a batch with an unexpected epoch counts as damaged. A false positive loses only
         // unsynced batches of a log that is damaged anyway (F1).
         let has_size = |it: &Summary| audit.size(it.active) == Some(it.active_bytes.into());
         let limit = evidence.summary.filter(has_size).map_or(required_end, |it| it.end);
-        survey.stored_epochs = match confirmed.zip(evidence.summary) {
+        let confirmed = confirmed.zip(evidence.summary);
+        survey.undamaged_epochs =
+            confirmed.as_ref().map(|((_, end), it)| it.first..limit.min(*end)).unwrap_or_default();
+        survey.stored_epochs = match confirmed.filter(|_| !evidence.is_only_replica) {
             Some(((all, end), it)) => KnownEpochs { all, offsets: it.first.max(it.own_epochs_from)..end.min(limit) },
             None => KnownEpochs { all: stored, offsets: Range::default() },
         };
@@ -461,12 +466,15 @@ impl<D: Disk> Surveyor<'_, D> {
             Fact::Followed => is_followed,
             Fact::BehindHole => self.is_open(),
             Fact::BoundedBehindGaps => !is_unbounded && self.survey.compacted_to > Offset::ZERO,
-            Fact::ComparedByWalk => !is_unbounded && (is_last || is_followed && hole.is_none()),
+            Fact::EndsBoundedSegment => !is_unbounded && is_last,
             Fact::ContinuedInOrder => is_followed && walk.continues_in_order(found, hole.is_some()),
             Fact::FitsHole => hole.clone().is_some_and(|bytes| walk.can_hold(bytes, after, found)),
-            Fact::BehindHoleOfEarlierSegment => hole.is_none() && self.is_open(),
         });
         types::mark!("raised-base-offset-behind-damage", verdict == Verdict::Damaged && hole.is_some());
+        types::mark!(
+            "gap-behind-hole-of-earlier-segment",
+            verdict == Verdict::Damaged && hole.is_none() && self.is_open()
+        );
         verdict
     }
 
