@@ -96,8 +96,8 @@ impl Epochs {
         }
     }
 
-    /// Takes in a verified batch that fills a hole. `observe` may have started an epoch too early within a gap, or too late behind
-    /// a batch with a damaged epoch. Returns whether the cache changed.
+    /// Takes in a verified batch that fills a hole. `observe` may have started an epoch too early within a gap, and damage
+    /// can have moved its start either way. Returns whether the cache changed.
     pub(crate) fn correct(&mut self, header: &Header) -> bool {
         let (epoch, base, next) = (header.leader_epoch, header.base_offset, header.next_offset());
         let is_wrong = self.contradicts(base, epoch);

@@ -290,20 +290,21 @@ impl<D: Disk> Recovery<D> {
         }
         let is_wrong =
             stored.is_none() || audit.summary().map_or(Ok(false), |summary| log.has_wrong_epochs(&summary))?;
-        if is_wrong { self.rebuild_epochs(log, audit) } else { Ok(()) }
+        if is_wrong { self.rebuild_epochs(log, audit, stored) } else { Ok(()) }
     }
 
-    /// Fails if the batches, which replace the checkpoint, contradict the segment list or the summary.
-    fn rebuild_epochs(&self, log: &mut Log<D>, audit: &Audit) -> Result<(), Error> {
+    /// Fails if the batches, which replace the checkpoint, may be what is damaged.
+    fn rebuild_epochs(&self, log: &mut Log<D>, audit: &Audit, stored: Option<&Epochs>) -> Result<(), Error> {
         // The digests are current after a clean shutdown. A repair ignores the segments below the log start offset.
         let digest_of = audit.digests(self, &Epochs::default());
         let is_checked = |base| {
             let is_retained = audit.list.get(base).is_some_and(|listed| listed.end > self.start_offset);
             audit.is_repairable() && audit.certainty == Certainty::Exact && is_retained
         };
-        if log.rebuild_epochs(|base| if is_checked(base) { digest_of(base) } else { Digest::default() })?
-            && let Some(summary) = audit.summary().filter(|it| log.must_have_epochs_of(it, audit))
-            && !summary.confirms(&log.epochs)
+        let expected = |base| if is_checked(base) { digest_of(base) } else { Digest::default() };
+        if log.rebuild_epochs(expected, audit.is_repairable())?
+            && let Some(summary) = audit.summary()
+            && log.doubts_rebuilt_epochs(&summary, audit, self.trust, stored)
         {
             let what = "the leader epochs of this or a later segment differ from the last checkpoint";
             return Err(audit::loss(self.partition_dir(), summary.first, 0, what));

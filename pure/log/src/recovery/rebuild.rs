@@ -3,6 +3,7 @@
 //!
 //! The offset and time indexes are too large to read at startup. Their entries are checked when a lookup uses them.
 
+use crate::epochs::Epochs;
 use crate::producers::read_marker;
 use crate::read::timestamps::read_batch;
 use crate::recovery::audit::{self, Audit};
@@ -11,8 +12,8 @@ use crate::recovery::summary::{aborted_digest, times_digest};
 use crate::segment::batches::BatchReader;
 use crate::segment::list::{Digest, Listed};
 use crate::segment::scan::Found;
-use crate::segment::{PartitionDir, Segment, log_path, txn_index};
-use crate::{Disk, DiskFile, Error, Log, Open, Report, Summary, names};
+use crate::segment::{PartitionDir, Segment, log_path, order, txn_index};
+use crate::{Disk, DiskFile, Error, Log, Open, Report, Summary, Trust, names};
 use std::ops::Range;
 use types::{LeaderEpoch, Offset, Timestamp};
 
@@ -51,7 +52,13 @@ impl<D: Disk> Log<D> {
     /// whether the offsets have no gap, in which an epoch may have begun.
     ///
     /// No checksum covers the epoch of a batch, so this fails if a segment's headers do not have the digest that is `expected`.
-    pub(crate) fn rebuild_epochs(&mut self, expected: impl Fn(Offset) -> Digest) -> Result<bool, Error> {
+    /// A log that `is_repairable` also fails at an impossible epoch. Skipping that batch could start its epoch too late, and the
+    /// intact batch would then seem wrong to the repair.
+    pub(crate) fn rebuild_epochs(
+        &mut self,
+        expected: impl Fn(Offset) -> Digest,
+        is_repairable: bool,
+    ) -> Result<bool, Error> {
         let mut is_exact = true;
         let dir = PartitionDir { disk: &self.disk, path: &self.identity.folder };
         self.epochs.mark_unconfirmed(Offset(i64::MIN));
@@ -63,6 +70,10 @@ impl<D: Disk> Log<D> {
                 let header = &found.header;
                 let checked = digest.extend_to(expected, found.position, header);
                 checked.map_err(|why| audit::loss(dir, segment.base, 0, &why))?;
+                if is_repairable && header.leader_epoch < LeaderEpoch::NONE && header.next_offset() > self.start {
+                    let why = order::unexpected_epoch(header.base_offset, header.leader_epoch);
+                    return Err(audit::loss(dir, segment.base, found.position, &why));
+                }
                 self.epochs.observe(header.leader_epoch, after, header.base_offset);
                 is_exact &= header.base_offset == after;
                 after = header.next_offset();
@@ -72,11 +83,31 @@ impl<D: Disk> Log<D> {
         Ok(is_exact)
     }
 
-    /// Whether the rebuilt epochs must be those of the summary, because no batch that it describes can have changed.
-    pub(crate) fn must_have_epochs_of(&self, summary: &Summary, audit: &Audit) -> bool {
-        let is_unchanged = !summary.is_interrupted && summary.end <= audit.required_end && !self.config.cleanup.compact;
-        let has_same_start = self.segments.first().is_some_and(|first| first.base == summary.first);
-        audit.is_repairable() && is_unchanged && has_same_start && summary.own_epochs_from <= summary.first
+    /// Whether a batch may have a damaged epoch that the rebuild of a log without gaps has taken over. A repair then decides.
+    ///
+    /// The summary is a witness only if no truncation has followed it. Without a power loss, the `stored` checkpoint is one too,
+    /// because it is written before the batches. If it is gone, the summary has to do even if it may be outdated.
+    pub(crate) fn doubts_rebuilt_epochs(
+        &self,
+        summary: &Summary,
+        audit: &Audit,
+        trust: Trust,
+        stored: Option<&Epochs>,
+    ) -> bool {
+        let Some(first) = self.segments.first().map(|segment| segment.base) else { return false };
+        let is_own = summary.own_epochs_from <= summary.first && !self.config.cleanup.compact;
+        if !audit.is_repairable() || summary.is_interrupted || !is_own {
+            return false;
+        }
+        let is_comparable = first == summary.first && self.end >= summary.end;
+        let is_contradicted = is_comparable && !summary.confirms(&self.epochs);
+        let unconfirmed = if is_comparable && !is_contradicted { summary.end.max(first.next()) } else { first.next() };
+        let differs = |stored: &Epochs| {
+            let mut differences = self.epochs.without(stored).chain(stored.without(&self.epochs));
+            differences.any(|(_, start)| (unconfirmed..self.end).contains(&start))
+        };
+        is_contradicted && summary.end <= audit.required_end
+            || trust != Trust::PowerLost && stored.map_or(is_contradicted, differs)
     }
 
     /// Makes sure of each segment's largest timestamp, which comes from its time index and decides its retention.

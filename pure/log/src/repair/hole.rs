@@ -6,7 +6,7 @@ use record::{Batches, Header};
 use std::ops::Range;
 use types::{LeaderEpoch, Offset};
 
-/// A checksum field with so many flipped bits still identifies its batch. Another batch is that close once in eight million.
+/// A checksum field with so many flipped bits still identifies its batch. One in eight million others is as close to it.
 const CRC_FLIPS_MAX: u32 = 2;
 
 /// Identifies a batch. Two logs that share it have the same history up to it.
@@ -149,7 +149,7 @@ impl Hole {
     fn had_epoch_of(&self, batch: Anchor, survey: &Survey) -> bool {
         let is_alike = |crc: &u32| (crc ^ batch.crc).count_ones() <= CRC_FLIPS_MAX;
         has_stored_epoch(batch, survey)
-            && (survey.stored_epochs.offsets.contains(&batch.offset) || self.claimed_crcs.iter().any(is_alike))
+            && (survey.undamaged_epochs.contains(&batch.offset) || self.claimed_crcs.iter().any(is_alike))
     }
 
     /// The offset from which the hole remains, if the offer is acceptable.

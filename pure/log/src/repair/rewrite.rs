@@ -9,7 +9,7 @@ use crate::recovery::audit::Audit;
 use crate::recovery::leftovers::{self, Contents};
 use crate::segment::{rewritten, txn_index};
 use crate::{Disk, DiskFile, Error, Evidence, Log, Open, Reason, Recovery, SegmentList, Span, names};
-use record::Batches;
+use record::{Batches, Header};
 use types::Offset;
 
 const COPY_BYTES: u32 = 1 << 20;
@@ -46,7 +46,12 @@ pub(super) fn patch<D: Disk>(
     let mut rewriter = Rewriter::new(recovery, Span::From(patch.from), Reason::Repair, notes)?;
     let epochs = &mut survey.stored_epochs.all;
     let headers = Vec::from_iter(Batches::new(&patch.records).flatten().map(|(header, _)| header));
-    if headers.iter().filter(|header| epochs.correct(header)).count() > 0 {
+    // Where the checkpoint is undamaged, only compaction explains a difference, and it never starts an epoch too late.
+    let mut correct = |it: &Header| {
+        (!survey.undamaged_epochs.contains(&it.base_offset) || epochs.at(it.base_offset) > Some(it.leader_epoch))
+            && epochs.correct(it)
+    };
+    if headers.iter().filter(|header| correct(header)).count() > 0 {
         recovery.disk.write_small(&rewriter.log.path_of(names::LEADER_EPOCH_CHECKPOINT), &epochs.encode(), true)?;
     }
     let has_changed = rewriter.fill(hole, patch)?;
@@ -135,9 +140,9 @@ impl<'a, D: Disk> Rewriter<'a, D> {
         let replaced = start..if hole.is_at_end { hole.bytes.end } else { end };
         let read = || {
             let mut held = vec![0; patch.records.len()];
-            file.read_uncached(start.into(), &mut held).ok().map(|length| (length, held))
+            (file.length().ok(), file.read_uncached(start.into(), &mut held).ok().map(|_| held))
         };
-        let (has_same_size, before) = (replaced == (start..end), read());
+        let before = read();
         // The replacement is verified, and the old bytes may be unreadable.
         if let Err(error) = self.log.quarantine_tail(&file, replaced, patch.from, &self.permit) {
             self.notes.push(format!("failed to keep a copy of the damaged bytes: {error}"));
@@ -150,7 +155,7 @@ impl<'a, D: Disk> Rewriter<'a, D> {
         file.sync()?;
         disk.sync_folder(&self.recovery.identity.folder)?;
         (hole.bytes.start, hole.offsets.start, hole.neighbors.before, hole.lost_bytes) = (end, patch.to, 0, 0);
-        Ok(!has_same_size || read() != before)
+        Ok(read() != before)
     }
 
     fn remove_indexes(&self, base: Offset) -> Result<(), Error> {

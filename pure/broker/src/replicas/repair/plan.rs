@@ -211,7 +211,8 @@ impl Plan {
         // Another survey would miss unlocated damage, whose signs the patch has removed.
         let may_be_intact = state.leader.is_none() && !self.is_resurveyed && !survey.has_unlocated_damage();
         let may_have_shrunk = situation.unsynced_from.is_some() || may_be_intact;
-        let has_changed = self.round.has_patched && !survey.was_false_alarm();
+        // A patch with the same bytes may still have corrected the epoch checkpoint, but it must not cause surveys forever.
+        let has_changed = self.round.has_patched && !(self.is_resurveyed && survey.was_false_alarm());
         if may_have_shrunk && has_changed && survey.hole_after(Offset::ZERO).is_some() {
             self.is_resurveyed = true;
             self.end_round();

@@ -351,7 +351,9 @@ fn a_scrub_finds_a_negative_leader_epoch_without_an_epoch_checkpoint() {
     let scrub = |flips: &[Flip]| {
         let mut files = flipped(&[1; 4], flips);
         files.remove(EPOCH_CHECKPOINT).unwrap();
-        let (log, _) = checkpoint().recover(&disk_with(&files), config(), Trust::Killed).unwrap();
+        let evidence = Evidence { is_only_replica: true, committed_offset: None, ..checkpoint().evidence };
+        let only_replica = Checkpoint { evidence, ..checkpoint() };
+        let (log, _) = only_replica.recover(&disk_with(&files), config(), Trust::Killed).unwrap();
         scrub_error(&log).map(|error| error.to_string())
     };
     assert_eq!(scrub(&[]), None);
@@ -448,10 +450,70 @@ fn an_epoch_checkpoint_that_no_summary_covers_needs_the_damaged_bytes_to_vouch_f
 }
 
 #[test]
-fn a_patch_corrects_an_epoch_that_the_checkpoint_starts_too_late() {
+fn a_replicated_log_is_repaired_before_its_epochs_are_rebuilt_around_a_negative_one() {
     let epochs = [0, 0, 1, 1, 1];
     let (source, mut damaged) = (written(&epochs), flipped(&epochs, &[(2, EPOCH_SIGN, 128)]));
-    // As recovery rebuilds it from these batches.
+    damaged.remove(EPOCH_CHECKPOINT).unwrap();
+    let disk = disk_with(&damaged);
+    let error = checkpoint().recover(&disk, config(), Trust::Killed).map(drop).unwrap_err().to_string();
+    assert!(error.contains("offset 2 has the unexpected leader epoch -"), "{error}");
+    let survey = step(&disk, 1, Action::Survey);
+    let wanted = survey.hole_after(Offset::ZERO).unwrap();
+    let patch = survey.accept(&wanted, &salvage(&source, &wanted)).unwrap();
+    step(&disk, 1, Action::Patch(survey, patch));
+    let (log, _) = checkpoint().recover(&disk, config(), Trust::Killed).unwrap();
+    assert_eq!(log.epochs(), source.log.epochs());
+}
+
+#[test]
+fn the_summary_vouches_for_the_epochs_of_a_lost_segment_also_in_an_only_replica() {
+    let epochs = [&[0; 11][..], &[1; 3]].concat();
+    let (mut writer, source) = (written(&epochs), written(&epochs[..11]));
+    writer.sync();
+    let mut files = files(&writer.disk);
+    files.remove(FIRST).unwrap();
+    for is_only_replica in [false, true] {
+        let closed = Checkpoint::of(&writer.log, true);
+        let checkpoint = Checkpoint { evidence: Evidence { is_only_replica, ..closed.evidence }, ..closed };
+        let survey = step_with((&checkpoint, Trust::Stopped), &disk_with(&files), 1, Action::Survey);
+        let wanted = survey.hole_after(Offset::ZERO).unwrap();
+        let salvaged = salvage(&source, &wanted);
+        assert!(salvaged.anchor.is_none() && survey.accept(&wanted, &salvaged).is_some(), "{is_only_replica}");
+    }
+}
+
+#[test]
+fn a_hole_at_the_end_of_a_segment_does_not_explain_a_gap_in_the_next_one() {
+    let mut files = flipped(&[0; 12], &[(10, VALUE, 1)]);
+    assert_eq!(surveyed(&files, 0), "end 12 in epoch 0, holes [10..11]");
+    // Offset 11 becomes 15.
+    files.get_mut("t-0/00000000000000000011.log").unwrap()[BASE_OFFSET] ^= 4;
+    assert_eq!(surveyed(&files, 0), "end 10 in epoch 0, holes []");
+}
+
+#[test]
+fn a_batch_that_has_taken_on_the_next_epoch_is_found_after_a_kill_with_uncommitted_records() {
+    let epochs = [0, 0, 0, 1, 1, 1];
+    let recover = |checkpoint: &Checkpoint, flips: &[Flip], has_file: bool| {
+        let mut files = flipped(&epochs, flips);
+        files.retain(|path, _| has_file || path != EPOCH_CHECKPOINT);
+        checkpoint.recover(&disk_with(&files), config(), Trust::Killed).map(drop).map_err(|error| error.to_string())
+    };
+    // The summary has all records, but none of them as committed. The other checkpoint predates them.
+    let (current, outdated) = (committed_checkpoint(&epochs, 6), checkpoint());
+    for (checkpoint, has_file) in [(&current, false), (&outdated, true)] {
+        assert_eq!(recover(checkpoint, &[], has_file), Ok(()));
+        for offset in [2, 3] {
+            let error = recover(checkpoint, &[(offset, EPOCH, 1)], has_file).err().unwrap_or_default();
+            assert!(error.contains("leader epoch"), "{offset} {has_file}: {error}");
+        }
+    }
+}
+
+#[test]
+fn a_patch_corrects_an_epoch_that_the_checkpoint_starts_too_late() {
+    let epochs = [0, 0, 1, 1, 1];
+    let (source, mut damaged) = (written(&epochs), flipped(&epochs, &[(2, VALUE, 1)]));
     damaged.insert(EPOCH_CHECKPOINT.to_owned(), "0\n2\n0 0\n1 3\n".into());
     let disk = disk_with(&damaged);
     let survey = step(&disk, 1, Action::Survey);
