@@ -12,7 +12,7 @@
 //! A log opens only if it has every record that the checkpoint vouches for (`Audit::required_end`), or knows which of them it
 //! cannot read. Recovery cuts off only what a crash can explain (`Loader::cut`), and quarantines any intact batch among that. An
 //! only replica also cuts off a damaged last batch above that offset. Where recovery finds a loss, it keeps the evidence, so the
-//! next start finds it too. Indexes and epoch checkpoints are derived, and simply rebuilt.
+//! next start finds it too. Indexes are derived, and simply rebuilt. So is the epoch checkpoint, unless a batch may be what is wrong.
 //!
 //! # Steps
 //!
@@ -290,11 +290,11 @@ impl<D: Disk> Recovery<D> {
         }
         let is_wrong =
             stored.is_none() || audit.summary().map_or(Ok(false), |summary| log.has_wrong_epochs(&summary))?;
-        if is_wrong { self.rebuild_epochs(log, audit, stored) } else { Ok(()) }
+        if is_wrong { self.rebuild_epochs(log, audit, stored.is_some()) } else { Ok(()) }
     }
 
     /// Fails if the batches, which replace the checkpoint, may be what is damaged.
-    fn rebuild_epochs(&self, log: &mut Log<D>, audit: &Audit, stored: Option<&Epochs>) -> Result<(), Error> {
+    fn rebuild_epochs(&self, log: &mut Log<D>, audit: &Audit, had_checkpoint: bool) -> Result<(), Error> {
         // The digests are current after a clean shutdown. A repair ignores the segments below the log start offset.
         let digest_of = audit.digests(self, &Epochs::default());
         let is_checked = |base| {
@@ -302,12 +302,10 @@ impl<D: Disk> Recovery<D> {
             audit.is_repairable() && audit.certainty == Certainty::Exact && is_retained
         };
         let expected = |base| if is_checked(base) { digest_of(base) } else { Digest::default() };
-        if log.rebuild_epochs(expected, audit.is_repairable())?
-            && let Some(summary) = audit.summary()
-            && log.doubts_rebuilt_epochs(&summary, audit, self.trust, stored)
-        {
+        let rebuilt = log.rebuild_epochs(expected, audit.is_repairable())?;
+        if log.doubts(&rebuilt, audit, self.trust, had_checkpoint) {
             let what = "the leader epochs of this or a later segment differ from the last checkpoint";
-            return Err(audit::loss(self.partition_dir(), summary.first, 0, what));
+            return Err(audit::loss(self.partition_dir(), log.segments[0].base, 0, what));
         }
         Ok(())
     }

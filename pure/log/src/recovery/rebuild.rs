@@ -1,9 +1,8 @@
 //! The part of recovery that checks the files derived from the segments against the log's summary, and rebuilds those that
-//! differ. A rebuild loses nothing, so an outdated summary can only cost time.
+//! differ. A rebuild loses nothing, except that of the leader epochs: it would hide a batch whose epoch is damaged.
 //!
 //! The offset and time indexes are too large to read at startup. Their entries are checked when a lookup uses them.
 
-use crate::epochs::Epochs;
 use crate::producers::read_marker;
 use crate::read::timestamps::read_batch;
 use crate::recovery::audit::{self, Audit};
@@ -16,6 +15,15 @@ use crate::segment::{PartitionDir, Segment, log_path, order, txn_index};
 use crate::{Disk, DiskFile, Error, Log, Open, Report, Summary, Trust, names};
 use std::ops::Range;
 use types::{LeaderEpoch, Offset, Timestamp};
+
+/// What a rebuild of the leader epochs has seen.
+#[derive(Default)]
+pub(crate) struct Rebuilt {
+    /// An epoch may have begun in a gap of the offsets.
+    has_gaps: bool,
+    /// The last batch that contradicts the former epochs, unlike its neighbors. A damaged checkpoint can contradict many.
+    last_outlier: Option<Offset>,
+}
 
 impl<D: Disk> Log<D> {
     /// Whether the leader epochs differ from the summary or, where that says nothing, from the batches around their starts.
@@ -48,8 +56,7 @@ impl<D: Disk> Log<D> {
         Ok(false)
     }
 
-    /// Rebuilds the leader epochs from the batches. Of the present ones, only those that the batches confirm remain. Returns
-    /// whether the offsets have no gap, in which an epoch may have begun.
+    /// Rebuilds the leader epochs from the batches. Of the present ones, only those that the batches confirm remain.
     ///
     /// No checksum covers the epoch of a batch, so this fails if a segment's headers do not have the digest that is `expected`.
     /// A log that `is_repairable` also fails at an impossible epoch. Skipping that batch could start its epoch too late, and the
@@ -58,8 +65,10 @@ impl<D: Disk> Log<D> {
         &mut self,
         expected: impl Fn(Offset) -> Digest,
         is_repairable: bool,
-    ) -> Result<bool, Error> {
-        let mut is_exact = true;
+    ) -> Result<Rebuilt, Error> {
+        let (mut rebuilt, former) = (Rebuilt::default(), self.epochs.clone());
+        // The previous batch's epoch if it contradicts `former`, and its offset unless the batch before it agrees.
+        let (mut contradicting, mut outlier) = (None, None);
         let dir = PartitionDir { disk: &self.disk, path: &self.identity.folder };
         self.epochs.mark_unconfirmed(Offset(i64::MIN));
         let mut after = self.segments.first().map_or(self.start, |segment| segment.base);
@@ -75,39 +84,34 @@ impl<D: Disk> Log<D> {
                     return Err(audit::loss(dir, segment.base, found.position, &why));
                 }
                 self.epochs.observe(header.leader_epoch, after, header.base_offset);
-                is_exact &= header.base_offset == after;
+                let epoch = Some(header.leader_epoch).filter(|epoch| former.contradicts(header.base_offset, *epoch));
+                let is_confirmed = epoch.is_some() && epoch == contradicting;
+                rebuilt.last_outlier = rebuilt.last_outlier.max(outlier.filter(|_| !is_confirmed));
+                (contradicting, outlier) = (epoch, (epoch.is_some() && !is_confirmed).then_some(header.base_offset));
+                rebuilt.has_gaps |= header.base_offset != after;
                 after = header.next_offset();
             }
         }
         self.epochs.drop_unconfirmed();
-        Ok(is_exact)
+        Ok(Rebuilt { last_outlier: rebuilt.last_outlier.max(outlier), ..rebuilt })
     }
 
-    /// Whether a batch may have a damaged epoch that the rebuild of a log without gaps has taken over. A repair then decides.
+    /// Whether a batch may have a damaged epoch that the rebuild has taken over. A repair then decides.
     ///
-    /// The summary is a witness only if no truncation has followed it. Without a power loss, the `stored` checkpoint is one too,
-    /// because it is written before the batches. If it is gone, the summary has to do even if it may be outdated.
-    pub(crate) fn doubts_rebuilt_epochs(
-        &self,
-        summary: &Summary,
-        audit: &Audit,
-        trust: Trust,
-        stored: Option<&Epochs>,
-    ) -> bool {
-        let Some(first) = self.segments.first().map(|segment| segment.base) else { return false };
-        let is_own = summary.own_epochs_from <= summary.first && !self.config.cleanup.compact;
-        if !audit.is_repairable() || summary.is_interrupted || !is_own {
+    /// The summary is a witness only if no truncation has followed it. Without a power loss, the checkpoint is one too, because it
+    /// is written before the batches. If it is gone, the summary has to do even if it may be outdated.
+    pub(crate) fn doubts(&self, rebuilt: &Rebuilt, audit: &Audit, trust: Trust, had_checkpoint: bool) -> bool {
+        let Some((summary, first)) = audit.summary().zip(self.segments.first()) else { return false };
+        let is_exact = !rebuilt.has_gaps && summary.own_epochs_from <= summary.first && !self.config.cleanup.compact;
+        if !audit.is_repairable() || summary.is_interrupted || !is_exact {
             return false;
         }
-        let is_comparable = first == summary.first && self.end >= summary.end;
+        let is_comparable = first.base == summary.first && self.end >= summary.end;
         let is_contradicted = is_comparable && !summary.confirms(&self.epochs);
-        let unconfirmed = if is_comparable && !is_contradicted { summary.end.max(first.next()) } else { first.next() };
-        let differs = |stored: &Epochs| {
-            let mut differences = self.epochs.without(stored).chain(stored.without(&self.epochs));
-            differences.any(|(_, start)| (unconfirmed..self.end).contains(&start))
-        };
+        let unconfirmed_from = if is_comparable && !is_contradicted { summary.end } else { self.start };
+        let has_outlier = rebuilt.last_outlier >= Some(unconfirmed_from);
         is_contradicted && summary.end <= audit.required_end
-            || trust != Trust::PowerLost && stored.map_or(is_contradicted, differs)
+            || trust != Trust::PowerLost && (has_outlier || is_contradicted && !had_checkpoint)
     }
 
     /// Makes sure of each segment's largest timestamp, which comes from its time index and decides its retention.

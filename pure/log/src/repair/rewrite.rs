@@ -5,6 +5,7 @@ use super::hole::Hole;
 use super::sizes::changed_sizes;
 use super::{Patch, Survey};
 use crate::discard::Permit;
+use crate::epochs::KnownEpochs;
 use crate::recovery::audit::Audit;
 use crate::recovery::leftovers::{self, Contents};
 use crate::segment::{rewritten, txn_index};
@@ -44,12 +45,11 @@ pub(super) fn patch<D: Disk>(
     let at = survey.holes.iter().position(|hole| hole.offsets.start == patch.from && !hole.offsets.is_empty());
     let hole = &mut survey.holes[at.expect("a patch belongs to a hole of this survey")];
     let mut rewriter = Rewriter::new(recovery, Span::From(patch.from), Reason::Repair, notes)?;
-    let epochs = &mut survey.stored_epochs.all;
+    let KnownEpochs { all: epochs, offsets: known } = &mut survey.stored_epochs;
     let headers = Vec::from_iter(Batches::new(&patch.records).flatten().map(|(header, _)| header));
-    // Where the checkpoint is undamaged, only compaction explains a difference, and it never starts an epoch too late.
+    // Where the epochs are known, only compaction explains a difference, and it never starts an epoch too late.
     let mut correct = |it: &Header| {
-        (!survey.undamaged_epochs.contains(&it.base_offset) || epochs.at(it.base_offset) > Some(it.leader_epoch))
-            && epochs.correct(it)
+        (!known.contains(&it.base_offset) || epochs.at(it.base_offset) > Some(it.leader_epoch)) && epochs.correct(it)
     };
     if headers.iter().filter(|header| correct(header)).count() > 0 {
         recovery.disk.write_small(&rewriter.log.path_of(names::LEADER_EPOCH_CHECKPOINT), &epochs.encode(), true)?;

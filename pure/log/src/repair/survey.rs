@@ -471,10 +471,6 @@ impl<D: Disk> Surveyor<'_, D> {
             Fact::FitsHole => hole.clone().is_some_and(|bytes| walk.can_hold(bytes, after, found)),
         });
         types::mark!("raised-base-offset-behind-damage", verdict == Verdict::Damaged && hole.is_some());
-        types::mark!(
-            "gap-behind-hole-of-earlier-segment",
-            verdict == Verdict::Damaged && hole.is_none() && self.is_open()
-        );
         verdict
     }
 

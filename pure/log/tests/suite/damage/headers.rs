@@ -511,6 +511,17 @@ fn a_batch_that_has_taken_on_the_next_epoch_is_found_after_a_kill_with_uncommitt
 }
 
 #[test]
+fn an_epoch_checkpoint_that_several_batches_contradict_is_rebuilt_without_a_summary() {
+    let epochs = [0, 0, 0, 1, 1, 1];
+    for damaged in ["0\n2\n0 0\n1 1\n", "0\n2\n0 0\n3 3\n"] {
+        let mut files = flipped(&epochs, &[]);
+        files.insert(EPOCH_CHECKPOINT.to_owned(), damaged.into());
+        let (log, _) = checkpoint().recover(&disk_with(&files), config(), Trust::Killed).unwrap();
+        assert_eq!(log.epochs(), written(&epochs).log.epochs());
+    }
+}
+
+#[test]
 fn a_patch_corrects_an_epoch_that_the_checkpoint_starts_too_late() {
     let epochs = [0, 0, 1, 1, 1];
     let (source, mut damaged) = (written(&epochs), flipped(&epochs, &[(2, VALUE, 1)]));
