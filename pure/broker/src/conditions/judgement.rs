@@ -45,7 +45,7 @@ pub(super) struct Suspect {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Severity {
-    /// Enough to keep it demoted, but not to demote it.
+    /// Enough to prolong a demotion by one quiet period, but not to demote it.
     Noticeable,
     Slow,
     /// One wait has reached the timeout.

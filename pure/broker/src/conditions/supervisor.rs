@@ -45,6 +45,8 @@ struct Watched {
     /// A metadata offset that it is yet to reach, and when that was committed at the latest.
     metadata_target: Option<(Offset, Instant)>,
     slow_since: Option<Instant>,
+    /// Since when its delays, if any, have been too short to demote it.
+    mild_since: Option<Instant>,
     /// When the cause of its demotion was last observed.
     sick_at: Instant,
     /// When its last demotion ended, and the quiet period of that one.
@@ -240,8 +242,13 @@ impl Watched {
     fn lag(&mut self, now: Instant, current: Option<&Demotion>, suspect: Option<&Suspect>) -> Option<Cause> {
         let is_slow = suspect.is_some_and(|suspect| suspect.severity == Severity::Slow);
         self.slow_since = self.slow_since.or(Some(now)).filter(|_| is_slow);
+        let is_mild = current.is_some() && suspect.is_none_or(|suspect| suspect.severity == Severity::Noticeable);
+        self.mild_since = self.mild_since.or(Some(now)).filter(|_| is_mild);
         let suspect = suspect?;
-        let is_demoted = current.is_some_and(|it| it.cause.fitness() == suspect.cause.fitness());
+        // Mild delays restart the quiet period only during the first one. A network with spikes would keep it demoted for good.
+        let is_over = |it: &Demotion| self.mild_since.is_some_and(|since| now.ms_since(since) >= it.quiet_ms);
+        types::mark!("mild-delays-no-longer-prolong-demotion", current.is_some_and(is_over));
+        let is_demoted = current.is_some_and(|it| it.cause.fitness() == suspect.cause.fitness() && !is_over(it));
         let is_confirmed = self.slow_since.is_some_and(|since| now.ms_since(since) >= CONFIRMATION_MS);
         (is_demoted || is_confirmed || suspect.severity == Severity::Stalled).then_some(suspect.cause)
     }

@@ -166,10 +166,6 @@ impl Replicas {
                     || plan.survey.as_ref().is_some_and(|it| it.has_findings() && (is_copy || !it.was_false_alarm()))
             }
         };
-        types::mark!(
-            "intact-batch-replaced-repeatedly",
-            plan.attempts > 0 && plan.survey.as_ref().is_some_and(Survey::was_false_alarm)
-        );
         let relapses = if has_cause { 0 } else { plan.attempts + 1 };
         self.repairs.history.insert(partition, (context.now.at, relapses));
         context.checkpoint_soon();
