@@ -257,9 +257,14 @@ impl Survey {
         let last = wanted.offsets.start;
         // A later epoch may have begun within a hole.
         let (known, is_lost) = (self.epochs.at(last), self.damage().any(|hole| hole.contains(&last)));
+        types::mark!(
+            "last-committed-record-only-in-bucket",
+            known.is_none() && !is_lost && salvaged.start_offset <= last
+        );
+        // No epoch is known if local retention or compaction has removed the record, so there is nothing to compare.
         let continues = |header: Header| {
             header.base_offset > last
-                || known == Some(header.leader_epoch)
+                || known.is_none_or(|known| known == header.leader_epoch)
                 || self.last.is_some_and(|last| self.has_raised_epoch(last, &header))
                 || (is_lost || self.may_be_stale) && known < Some(header.leader_epoch)
         };
