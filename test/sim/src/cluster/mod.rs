@@ -715,6 +715,10 @@ impl Cluster {
             types::mark!("flapping-broker-delays-health");
             problems = self.await_health(world, remaining_ms);
         }
+        if let Some(remaining_ms) = self.flapping.decommission_remaining_ms(world, &problems) {
+            types::mark!("demotion-delays-decommission");
+            problems = self.await_health(world, remaining_ms);
+        }
         replica_dump::expect_none(world, &problems);
     }
 
@@ -725,7 +729,7 @@ impl Cluster {
             world.run(world.now().at.plus_ms(200));
             // A controlled shutdown may have just completed.
             self.boot_all(world);
-            self.flapping.watch_controller(world);
+            self.flapping.watch(world);
             let problems = self.problems(world);
             if problems.is_empty() || world.now().at >= since.plus_ms(limit_ms) {
                 return problems;
