@@ -76,7 +76,6 @@ impl<'a, D: Disk> Loader<'a, D> {
             };
             if !complete {
                 // The next segment is gone, and no longer confirms where this one ends.
-                types::mark!("log-ends-behind-a-gap", self.behind_gap.is_some() && !current.later.is_empty());
                 self.check_last_base_offset(*base, None, None)?;
             }
             let Current { mut segment, indexes, later, .. } = current;

@@ -120,7 +120,6 @@ impl Replication {
         }
         let is_in_isr = || context.image.partition(partition).is_some_and(|state| state.isr.contains(&context.node.id));
         if replica.is_contradicted(&records) && context.compares_logs(partition) && !is_in_isr() {
-            types::mark!("leader-contradicts-last-epoch");
             return replicas.rebuild_outdated(context, partition, WRONG_EPOCH);
         }
         let high_watermark = Offset(data.high_watermark);
