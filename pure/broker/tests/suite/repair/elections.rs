@@ -533,14 +533,16 @@ fn replicas_that_end_with_an_earlier_epoch_fill_a_hole_in_the_longest_log() {
 fn lose_power_after_write_back(cluster: &mut Cluster, damage: impl FnOnce(&Cluster)) {
     cluster.kill_all();
     damage(cluster);
-    for disk in NODES.map(|node| cluster.disk(node)) {
-        for (path, _) in disk.files().into_iter().filter(|(path, _)| path.starts_with("t-0/")) {
-            disk.open(&path, Open::Write).and_then(|file| file.sync()).expect("the disk works");
-        }
-        disk.sync_folder("t-0").and_then(|()| disk.sync_folder("")).expect("the disk works");
-        disk.lose_power();
-    }
+    NODES.into_iter().for_each(|node| lose_power_after_syncing(cluster.disk(node)));
     cluster.start_all(&NODES);
+}
+
+fn lose_power_after_syncing(disk: &MemoryDisk) {
+    for (path, _) in disk.files().into_iter().filter(|(path, _)| path.starts_with("t-0/")) {
+        disk.open(&path, Open::Write).and_then(|file| file.sync()).expect("the disk works");
+    }
+    disk.sync_folder("t-0").and_then(|()| disk.sync_folder("")).expect("the disk works");
+    disk.lose_power();
 }
 
 #[test]
@@ -644,4 +646,26 @@ fn a_flipped_leader_epoch_does_not_move_a_checkpointed_change_after_a_power_loss
         });
         cluster.assert_whole();
     }
+}
+
+#[test]
+fn a_follower_whose_last_batch_has_taken_on_a_later_epoch_of_its_leader_is_copied() {
+    let mut cluster = Cluster::start(true, &[]);
+    cluster.write(2);
+    let (leader, [follower, other]) = (cluster.leader(), cluster.followers());
+    cluster.kill(follower);
+    cluster.sleep_ms(1000);
+    cluster.write(2);
+    cluster.kill(leader);
+    cluster.start_all(&[leader]);
+    cluster.write(2);
+    let log = cluster.log(other);
+    let (last, _) = record::Batches::new(&log).flatten().last().expect("it has records");
+    let ((path, position), disk) = (cluster.locate(follower, 26), cluster.disk(follower));
+    disk.rot(&path, position + 15, u8::try_from(last.leader_epoch.0).expect("it is small"));
+    lose_power_after_syncing(disk);
+    cluster.start_all(&[follower]);
+    cluster.assert_whole();
+    let is_copied = |line: &String| line.contains("a later leader epoch than the leader's next one");
+    assert!(cluster.lines.iter().any(is_copied), "{}", cluster.lines.join("\n"));
 }
