@@ -319,13 +319,7 @@ fn a_topic_that_is_created_during_startup_waits_for_the_first_broker() {
         brokers.sleep_ms(1000);
         brokers.restart(broker, &[0]);
         let (admin, producer) = (brokers.connect_to_shard(broker, 0), brokers.connect_to_shard(broker, 0));
-        let topic = create_topics_request::CreatableTopic {
-            name: Text::from("t"),
-            num_partitions: 1,
-            replication_factor: 1,
-            ..Default::default()
-        };
-        brokers.enqueue(admin, 7, &CreateTopicsRequest { topics: vec![topic], timeout_ms: 1000, ..Default::default() });
+        brokers.enqueue(admin, 7, &crate::requests::wanted("t", 1));
         let topic = MetadataRequestTopic { name: Some(Text::from("automatic")), ..Default::default() };
         brokers.enqueue(producer, 12, &MetadataRequest { topics: Some(vec![topic]), ..Default::default() });
         brokers.sleep_ms(3000);

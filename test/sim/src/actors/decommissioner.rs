@@ -1,6 +1,6 @@
 //! Begins and cancels the decommission of one broker during the faults. Afterwards the broker must become empty, and is then kept.
 
-use super::SharedOracle;
+use super::{ISR_MIN, SharedOracle};
 use crate::host::Host;
 use client::{Admin, Options, Target};
 use metadata::balancer::DECOMMISSIONED;
@@ -16,8 +16,6 @@ const TIMEOUT_MS: u64 = 1000;
 
 /// After this many polls in a row, a partition that is in sync on every broker is not just finishing a move.
 const BLOCKED_POLLS: u32 = 8;
-/// No topic here has a higher `min.insync.replicas`.
-const ISR_MIN: usize = 2;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Stage {

@@ -79,6 +79,9 @@ use std::rc::Rc;
 use types::{ErrorCode, Now, Offset, Rng};
 use wire::ApiKey;
 
+/// No topic of a cluster has a higher `min.insync.replicas`.
+pub(crate) const ISR_MIN: usize = 2;
+
 /// Shared by all actors of a single-threaded world.
 pub type SharedOracle = Rc<RefCell<Oracle>>;
 

@@ -5,6 +5,7 @@
 
 use super::RECOVERY_MS;
 use super::replica_dump::{newest_image, newest_shard, state_in};
+use crate::actors::ISR_MIN;
 use crate::scenario::Sim;
 use metadata::Image;
 use metadata::condition::Policy;
@@ -14,8 +15,6 @@ use types::{Instant, NodeId};
 
 /// For the last reports of its delays to expire, and for the broker to rejoin the ISRs.
 const RETURN_MS: u64 = 5_000;
-/// A demoted broker must rejoin a smaller ISR. No topic here has a higher `min.insync.replicas`.
-const ISR_MIN: usize = 2;
 
 #[derive(Default)]
 pub(super) struct Flapping {
@@ -55,6 +54,7 @@ impl Flapping {
         let node = image.demoted_nodes().find(|node| image.lags(*node))?;
         let lacks_only_node = |problem: &String| {
             let name = problem.split_once(" has leader ").and_then(|(before, _)| before.rsplit(' ').next());
+            // A demoted broker must rejoin a smaller ISR.
             name.and_then(|name| state_in(image, name)).is_some_and(|state| {
                 state.isr.len() >= ISR_MIN && state.replicas.iter().filter(|it| !state.isr.contains(it)).eq([&node])
             })

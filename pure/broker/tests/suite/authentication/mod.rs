@@ -262,13 +262,7 @@ fn the_audit_log_records_principals_and_their_actions() {
     let (right, wrong) = (connect(&mut world, 2, gate(None)), connect(&mut world, 3, gate(None)));
     log_in(&mut world, right, SaslMechanism::Plain, credentials("alice", "pencil", false));
     log_in(&mut world, wrong, SaslMechanism::Plain, credentials("alice", "crayon", false));
-    let topic = create_topics_request::CreatableTopic {
-        name: Text::from("rivers"),
-        num_partitions: 1,
-        replication_factor: 1,
-        ..Default::default()
-    };
-    world.exchange(right, 7, &CreateTopicsRequest { topics: vec![topic], timeout_ms: 1000, ..Default::default() });
+    world.exchange(right, 7, &crate::requests::wanted("rivers", 1));
     // Repeated access produces only one event.
     for _ in 0..3 {
         let mut builder = Builder::new(Template::default());
