@@ -15,7 +15,7 @@ pub(super) enum LogKind {
     /// Replicated, and gaps are normal in it.
     Compacted,
     /// Replicated, and not compacted now.
-    Dense,
+    Uncompacted,
 }
 
 /// What can be observed about the batch. Its segment is *bounded* if the next segment or the summary says where it ends.
@@ -51,7 +51,7 @@ pub(super) enum Verdict {
 const RULES: [(Fact, [Option<Verdict>; 3]); 9] = {
     use Verdict::{Damaged, Intact};
     [
-        //                              OnlyReplica   Compacted      Dense
+        //                              OnlyReplica   Compacted      Uncompacted
         (Fact::OverlappedBehindDamage, [None,         Some(Damaged), Some(Damaged)]),
         (Fact::EndsAtSummary,          [Some(Intact), Some(Intact),  Some(Intact)]),
         (Fact::Bounded,                [Some(Intact), Some(Intact),  None]),

@@ -451,7 +451,7 @@ impl<D: Disk> Surveyor<'_, D> {
         let kind = match (self.audit.evidence.is_only_replica, self.survey.is_compacted) {
             (true, _) => LogKind::OnlyReplica,
             (false, true) => LogKind::Compacted,
-            (false, false) => LogKind::Dense,
+            (false, false) => LogKind::Uncompacted,
         };
         let hole = self.open_hole(segment).map(|hole| hole.bytes.clone());
         let (is_followed, is_last) = (walk.header_at(found.end()).is_ok(), walk.ends_with(found));
