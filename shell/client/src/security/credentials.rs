@@ -1,7 +1,7 @@
 //! Obtains the client's SASL credentials: a password, a Kerberos ticket or an OAuth token.
 
 use super::endpoint::Endpoint;
-use super::jaas::{Jaas, JaasFile, SystemProperties};
+use super::jaas::{Jaas, JaasFile, PLAIN, SystemProperties};
 use super::kerberos::{Initiator, LoginOptions};
 use super::tls::Tls;
 use super::{IsolatedSupplier, Sasl, Secret};
@@ -15,7 +15,6 @@ use std::time::{Duration, SystemTime};
 
 /// The maximum size of a token file.
 const TOKEN_BYTES_MAX: u64 = 1 << 20;
-const PLAIN: &str = "org.apache.kafka.common.security.plain.PlainLoginModule";
 /// The option prefix for the claims of unsigned tokens, which only test brokers accept.
 const CLAIM: &str = "unsecuredLoginStringClaim_";
 const LIFETIME: &str = "unsecuredLoginLifetimeSeconds";
@@ -67,12 +66,7 @@ impl Login {
     /// Builds the login from the SASL options. `tls` is for the token endpoint.
     pub fn new(options: Sasl, tls: Option<Arc<Tls>>) -> std::result::Result<Login, String> {
         let mechanism = options.mechanism.unwrap_or(SaslMechanism::Gssapi);
-        let module = match mechanism {
-            SaslMechanism::Plain => "PlainLoginModule",
-            SaslMechanism::ScramSha256 | SaslMechanism::ScramSha512 => "ScramLoginModule",
-            SaslMechanism::OAuthBearer => "OAuthBearerLoginModule",
-            SaslMechanism::Gssapi => "Krb5LoginModule",
-        };
+        let module = Jaas::module_of(mechanism);
         let mut jaas = login_module(&options, mechanism, module)?;
         if let Some(other) = jaas.as_ref().filter(|jaas| jaas.module != module) {
             let (name, other) = (mechanism.name(), &other.module);

@@ -5,20 +5,13 @@
 //! `sufficient` one do not count for this. Kafka picks arbitrarily if modules have different credentials.
 
 use super::parser::{Entry, Parser, Syntax};
-use super::{Jaas, SystemProperties, simple_name};
+use super::{Jaas, KERBEROS, OAUTHBEARER, PLAIN, SCRAM, SystemProperties, simple_name};
 use crate::options::properties;
 use std::collections::BTreeMap;
 use std::path::Path;
 
-const PASSWORD_MODULES: [&str; 3] = [
-    "org.apache.kafka.common.security.plain.PlainLoginModule",
-    "org.apache.kafka.common.security.scram.ScramLoginModule",
-    "org.apache.zookeeper.server.auth.DigestLoginModule",
-];
-const OTHER_MODULES: [&str; 2] = [
-    "org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginModule",
-    "com.sun.security.auth.module.Krb5LoginModule",
-];
+const PASSWORD_MODULES: [&str; 3] = [PLAIN, SCRAM, "org.apache.zookeeper.server.auth.DigestLoginModule"];
+const OTHER_MODULES: [&str; 2] = [OAUTHBEARER, KERBEROS];
 
 #[derive(Clone)]
 pub struct JaasFile {

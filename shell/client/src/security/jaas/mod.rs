@@ -6,11 +6,17 @@ mod system_properties;
 #[cfg(test)]
 mod tests;
 
+use super::kerberos::LOGIN_MODULE as KERBEROS;
+use client::SaslMechanism;
 pub use file::{JaasFile, Section};
 use parser::{Entry, Parser, Syntax};
 use std::collections::BTreeMap;
 use std::fmt;
 pub use system_properties::SystemProperties;
+
+pub const PLAIN: &str = "org.apache.kafka.common.security.plain.PlainLoginModule";
+const SCRAM: &str = "org.apache.kafka.common.security.scram.ScramLoginModule";
+const OAUTHBEARER: &str = "org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginModule";
 
 /// One login module with its options.
 #[derive(Clone, PartialEq, Eq)]
@@ -28,6 +34,23 @@ impl fmt::Debug for Jaas {
 }
 
 impl Jaas {
+    /// The full class name of the mechanism's login module.
+    #[must_use]
+    pub fn class_of(mechanism: SaslMechanism) -> &'static str {
+        match mechanism {
+            SaslMechanism::Plain => PLAIN,
+            SaslMechanism::ScramSha256 | SaslMechanism::ScramSha512 => SCRAM,
+            SaslMechanism::OAuthBearer => OAUTHBEARER,
+            SaslMechanism::Gssapi => KERBEROS,
+        }
+    }
+
+    /// The class name without its package.
+    #[must_use]
+    pub fn module_of(mechanism: SaslMechanism) -> &'static str {
+        simple_name(Jaas::class_of(mechanism))
+    }
+
     /// Parses a value of `sasl.jaas.config`. An error includes an example with the class `usual`.
     pub fn parse(text: &str, usual: &str) -> Result<Jaas, String> {
         Jaas::entry(text, usual).map(Jaas::from_entry)

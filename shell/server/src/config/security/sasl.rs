@@ -12,7 +12,6 @@ use broker::config::LISTENER_PREFIX as PREFIX;
 use broker::sasl::{SaslMechanism, TokenValidator};
 use broker::{ListenerSecurity, NodeCredentials, PeerListener};
 use std::sync::Arc;
-use vltava_client::kerberos::LOGIN_MODULE;
 use vltava_client::sources::Section;
 use vltava_client::stores::Jaas;
 
@@ -27,12 +26,13 @@ impl<'a> ListenerSettings<'a> {
         }
         // `vltava secure` writes the nodes' credential without a prefix. Another mechanism's password must not replace it.
         let inline = self.of_mechanism(mechanism, JAAS).and_then(|text| Jaas::parse(&text, "").ok());
-        let is_inline = mechanism.digest().is_some() && inline.is_some_and(|jaas| jaas.module == module(mechanism));
+        let is_inline =
+            mechanism.digest().is_some() && inline.is_some_and(|jaas| jaas.module == Jaas::module_of(mechanism));
         Ok(self
             .own
             .jaas
             .listener(self.listener)?
-            .filter(|section| !is_inline || section.module(module(mechanism)).is_some()))
+            .filter(|section| !is_inline || section.module(Jaas::module_of(mechanism)).is_some()))
     }
 
     /// Where the login module of a mechanism is configured, or would be.
@@ -47,11 +47,11 @@ impl<'a> ListenerSettings<'a> {
     /// The login module of a mechanism, if one is configured.
     pub(super) fn jaas(&self, mechanism: SaslMechanism) -> Result<Option<Jaas>, String> {
         if let Some(section) = self.section(mechanism)? {
-            return Ok(section.module(module(mechanism)));
+            return Ok(section.module(Jaas::module_of(mechanism)));
         }
         let Some(text) = self.of_mechanism(mechanism, JAAS) else { return Ok(None) };
-        let (place, module) = (self.place(mechanism), module(mechanism));
-        let usual = module_class(mechanism);
+        let (place, module) = (self.place(mechanism), Jaas::module_of(mechanism));
+        let usual = Jaas::class_of(mechanism);
         let jaas = Jaas::parse_built_in(&text, usual).map_err(|why| format!("{place}: {why}"))?;
         if jaas.module != module {
             return Err(format!("{place} names {}, but {} requires {usual}", jaas.module, mechanism.name()));
@@ -62,7 +62,7 @@ impl<'a> ListenerSettings<'a> {
     /// Refuses a custom login module, also for SCRAM, which reads none of its options.
     fn check_login_module(&self, mechanism: SaslMechanism) -> Result<(), String> {
         if let Some(text) = self.of(Some(mechanism), JAAS).filter(|text| !text.is_empty()) {
-            Jaas::parse_built_in(&text, module_class(mechanism))
+            Jaas::parse_built_in(&text, Jaas::class_of(mechanism))
                 .map_err(|why| format!("{}: {why}", self.place(mechanism)))?;
         }
         self.section(mechanism).map(drop)
@@ -150,7 +150,7 @@ impl<'a> ListenerSettings<'a> {
         }
         let place = self.place(mechanism);
         let mut options = match self.section(mechanism)? {
-            Some(section) => section.credentials(module(mechanism)),
+            Some(section) => section.credentials(Jaas::module_of(mechanism)),
             None => self.jaas(mechanism)?.map(|jaas| jaas.options).unwrap_or_default(),
         };
         let mut take = |name: &str| {
@@ -171,27 +171,11 @@ impl<'a> ListenerSettings<'a> {
     }
 }
 
-/// The class name without its package.
-fn module(mechanism: SaslMechanism) -> &'static str {
-    module_class(mechanism).rsplit('.').next().unwrap_or_default()
-}
-
-fn module_class(mechanism: SaslMechanism) -> &'static str {
-    match mechanism {
-        SaslMechanism::Plain => "org.apache.kafka.common.security.plain.PlainLoginModule",
-        SaslMechanism::ScramSha256 | SaslMechanism::ScramSha512 => {
-            "org.apache.kafka.common.security.scram.ScramLoginModule"
-        }
-        SaslMechanism::OAuthBearer => "org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginModule",
-        SaslMechanism::Gssapi => LOGIN_MODULE,
-    }
-}
-
 pub(super) fn token_validator(settings: &ListenerSettings<'_>) -> Result<Arc<dyn TokenValidator>, String> {
     let mechanism = SaslMechanism::OAuthBearer;
     let section = settings.section(mechanism)?;
     oauth::validator(&|name| match &section {
-        Some(section) if name == JAAS => section.module(module(mechanism)).map(|jaas| jaas.to_inline()),
+        Some(section) if name == JAAS => section.module(Jaas::module_of(mechanism)).map(|jaas| jaas.to_inline()),
         Some(_) | None => settings.of(Some(mechanism), name).or_else(|| settings.text(name)),
     })
 }

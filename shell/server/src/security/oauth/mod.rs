@@ -4,7 +4,7 @@
 //! keys, issuer and audience, because it would accept forged tokens or those for other services.
 
 use base64ct::{Base64UrlUnpadded, Encoding};
-use broker::sasl::{TokenValidator, ValidatedToken};
+use broker::sasl::{SaslMechanism, TokenValidator, ValidatedToken};
 use jsonwebtoken::jwk::{AlgorithmParameters, Jwk, JwkSet, KeyOperations, PublicKeyUse};
 use jsonwebtoken::{DecodingKey, Validation, decode, decode_header};
 use serde_json::{Map, Value};
@@ -163,7 +163,7 @@ fn keep_fresh(source: Source, keys: &Arc<RwLock<JwkSet>>, refresh: Duration) -> 
 
 /// As in Kafka, TLS towards the provider is configured by `ssl.*` options of the login module.
 fn trust(jaas: Option<String>) -> Result<stores::Options, String> {
-    let module = "org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginModule";
+    let module = Jaas::class_of(SaslMechanism::OAuthBearer);
     let jaas =
         jaas.map(|text| Jaas::parse(&text, module)).transpose().map_err(|why| format!("sasl.jaas.config: {why}"))?;
     let (options, defaults) = (jaas.map(|jaas| jaas.options).unwrap_or_default(), broker::Settings::default());
