@@ -8,7 +8,7 @@ use super::security::{self, ListenerOverrides, ListenerSettings};
 use broker::acl::Cidr;
 use broker::config::Settings;
 use broker::sasl::{SaslMechanism, TokenValidator};
-use broker::types::SecurityProtocol;
+use broker::types::{SecurityProtocol, Text};
 use std::sync::Arc;
 use std::time::Duration;
 use vltava_client::stores::Secret;
@@ -90,13 +90,8 @@ pub(super) fn read(
         true => Err("this node is a dedicated controller: open the console of a broker".to_owned()),
         false => {
             let usable = |index| usable(settings, own, listeners, index);
-            match settings.get(setting!(LISTENER)).map(|name| normal(name)) {
-                Some(name) => {
-                    let index = listeners.iter().position(|listener| listener.name == name);
-                    let index =
-                        index.ok_or_else(|| format!("{LISTENER}={name} is not one of this broker's listeners"))?;
-                    Ok(usable(index).map_err(|why| format!("{LISTENER}: {why}"))?)
-                }
+            match named_listener(settings, setting!(LISTENER), listeners)? {
+                Some(index) => Ok(usable(index).map_err(|why| format!("{LISTENER}: {why}"))?),
                 None => {
                     let tried: Vec<_> = candidates(settings, own, listeners).into_iter().map(usable).collect();
                     let best = tried.iter().find(|result| result.is_ok()).or(tried.first());
@@ -117,6 +112,23 @@ pub(super) fn read(
         session_lifetime: Duration::from_millis(settings.get(setting!("vltava.console.session.ms")).unsigned_abs()),
         listener,
     }))
+}
+
+/// The index of the listener that the setting names, if it is set.
+pub(super) fn named_listener(
+    settings: &Settings,
+    setting: broker::Setting<Option<Text>>,
+    listeners: &[Listener],
+) -> Result<Option<usize>, String> {
+    let Some(name) = settings.get(setting).map(|name| normal(name)) else { return Ok(None) };
+    let index = listeners.iter().position(|listener| listener.name == name);
+    index.map(Some).ok_or_else(|| format!("{setting}={name} is not one of this broker's listeners"))
+}
+
+/// The names of the listener's SASL mechanisms that an HTTP client can use: all but Kerberos.
+pub(super) fn http_mechanisms(listener: &Listener) -> Vec<&'static str> {
+    let offered = listener.door.gate.iter().flat_map(|gate| &gate.mechanisms).map(|(mechanism, _)| *mechanism);
+    offered.filter(|mechanism| *mechanism != SaslMechanism::Gssapi).map(SaslMechanism::name).collect()
 }
 
 /// If any listener authenticates, only those that do, so that an open internal listener does not bypass sign-in.
@@ -152,9 +164,7 @@ fn usable(
     if client_auth == "required" || client_auth == "requested" && !listener.protocol.is_sasl() {
         return Err(refuse("authenticates with client certificates"));
     }
-    let offered = listener.door.gate.iter().flat_map(|gate| &gate.mechanisms).map(|(mechanism, _)| *mechanism);
-    let mechanisms: Vec<_> =
-        offered.filter(|mechanism| *mechanism != SaslMechanism::Gssapi).map(SaslMechanism::name).collect();
+    let mechanisms = http_mechanisms(listener);
     if listener.protocol.is_sasl() && mechanisms.is_empty() {
         return Err(refuse("authenticates with Kerberos tickets"));
     }

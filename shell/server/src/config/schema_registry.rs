@@ -1,11 +1,10 @@
 //! The settings of the schema registry, and the choice of the listener whose security it uses.
 
-use super::console::candidates;
-use super::listeners::{advertised, normal};
+use super::console::{candidates, http_mechanisms, named_listener};
+use super::listeners::advertised;
 use super::security::{self, ListenerOverrides};
 use super::{Address, Listener};
 use broker::config::Settings;
-use broker::sasl::SaslMechanism;
 use broker::types::is_loopback;
 use std::time::Duration;
 
@@ -108,13 +107,8 @@ fn choose(
             listener.name
         )
     };
-    let is_usable = |listener: &Listener| {
-        let mut offered = listener.door.gate.iter().flat_map(|gate| &gate.mechanisms);
-        !listener.protocol.is_sasl() || offered.any(|(mechanism, _)| *mechanism != SaslMechanism::Gssapi)
-    };
-    if let Some(name) = settings.get(setting!(LISTENER)).map(|name| normal(name)) {
-        let index = listeners.iter().position(|listener| listener.name == name);
-        let index = index.ok_or_else(|| format!("{LISTENER}={name} is not one of this broker's listeners"))?;
+    let is_usable = |listener: &Listener| !listener.protocol.is_sasl() || !http_mechanisms(listener).is_empty();
+    if let Some(index) = named_listener(settings, setting!(LISTENER), listeners)? {
         return match is_usable(&listeners[index]) {
             true => Ok(Ok(index)),
             false => Err(format!("{LISTENER}: {}", kerberos_only(&listeners[index]))),
