@@ -23,8 +23,7 @@ pub enum Mail {
         done: JobDone<LocalDisk>,
         memory: Option<crate::runtime::shard::JobMemory>,
     },
-    JobPanicked,
-    /// The node cannot continue. The sender has logged why.
+    /// The node cannot continue. The sender has logged why, or a job has panicked.
     Fatal,
     ZooKeeper(broker::zookeeper_log::Input),
     Observe {

@@ -42,10 +42,7 @@ const EVENTS_PER_WRITE: usize = 256;
 
 /// A handle to the audit log.
 #[derive(Clone, Debug, Default)]
-pub struct Audit(Target);
-
-#[derive(Clone, Debug, Default)]
-enum Target {
+pub enum Audit {
     #[default]
     Nowhere,
     OwnLog,
@@ -56,8 +53,8 @@ impl Audit {
     /// Opens the target that `vltava.audit.log` names.
     pub fn open(log: &str) -> Result<Audit, String> {
         match log {
-            "" | "none" => Ok(Audit(Target::Nowhere)),
-            "log" => Ok(Audit(Target::OwnLog)),
+            "" | "none" => Ok(Audit::Nowhere),
+            "log" => Ok(Audit::OwnLog),
             path => {
                 let path = PathBuf::from(path);
                 let file = open(&path).map_err(|error| format!("{}={}: {error}", broker::AUDIT_LOG, path.display()))?;
@@ -65,7 +62,7 @@ impl Audit {
                 let named = thread::Builder::new().name("audit".to_owned());
                 let running = named.spawn(move || write_all(&path, file, &events));
                 running.map_err(|error| format!("cannot start a thread: {error}"))?;
-                Ok(Audit(Target::File(sender)))
+                Ok(Audit::File(sender))
             }
         }
     }
@@ -81,10 +78,10 @@ impl Audit {
     }
 
     fn write(&self, line: impl FnOnce() -> String) {
-        match &self.0 {
-            Target::Nowhere => {}
-            Target::OwnLog => tracing::info!(target: "audit", "{}", line()),
-            Target::File(sender) => {
+        match self {
+            Audit::Nowhere => {}
+            Audit::OwnLog => tracing::info!(target: "audit", "{}", line()),
+            Audit::File(sender) => {
                 let mut line = line().into_bytes();
                 line.push(b'\n');
                 // The send result is ignored, because the writer thread lives as long as the process.

@@ -62,7 +62,7 @@ impl SharedPools {
         let name = if is_remote { "bucket-job" } else { "storage-job" };
         if let Err(error) = std::thread::Builder::new().name(name.to_owned()).spawn(run) {
             tracing::error!("cannot start a {name} thread: {error}");
-            let _ = mailbox.send(Mail::JobPanicked);
+            let _ = mailbox.send(Mail::Fatal);
         }
     }
 }
@@ -113,7 +113,7 @@ fn work(queue: &Queue, wait: Duration) {
         // After the shard has stopped, the next start repeats what is left.
         if !mailbox.is_closed() {
             let done = catch_unwind(AssertUnwindSafe(|| job.run()));
-            let _ = mailbox.send(done.map_or(Mail::JobPanicked, |done| Mail::JobDone { ticket, done, memory }));
+            let _ = mailbox.send(done.map_or(Mail::Fatal, |done| Mail::JobDone { ticket, done, memory }));
         }
     }
 }

@@ -277,7 +277,7 @@ impl ShardDriver {
                 self.input(Input::JobDone { ticket, done });
                 drop(memory);
             }
-            Mail::JobPanicked | Mail::Fatal => self.fail(),
+            Mail::Fatal => self.fail(),
             Mail::Observe { reply, with_metrics } => {
                 let ticket = self.add_observer(reply);
                 self.input(if with_metrics { Input::Observe { ticket } } else { Input::ObserveHealth { ticket } });
