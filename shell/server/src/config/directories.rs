@@ -69,7 +69,7 @@ fn outranks(singular: &RawSetting, plural: &RawSetting) -> bool {
 /// Fails if a displaced directory holds a node's data, unless one of `used` is that directory or a current copy of it.
 pub fn refuse_abandoning(displaced: &[PathBuf], used: &[PathBuf]) -> Result<(), String> {
     let identity = |path: &PathBuf| {
-        let properties = MetaProperties::parse(&std::fs::read(path.join(MetaProperties::FILE)).ok()?);
+        let properties = crate::read_meta_properties(path).ok()??;
         Some((properties.cluster_id().map(str::to_owned), properties.node_id(), properties.directory_id()))
     };
     let is_used = |path: &PathBuf| {

@@ -82,9 +82,7 @@ pub fn secure(
     // A plaintext controller listener must not admit clients that the secured listeners would reject.
     let has_secured_listener =
         listeners.iter().any(|listener| listener.door.gate.is_some() || listener.door.tls.is_some());
-    if let Some(peer) =
-        peer.as_deref_mut().filter(|peer| has_secured_listener && peer.protocol == SecurityProtocol::Plaintext)
-    {
+    if let Some(peer) = peer.as_deref_mut().filter(|peer| has_secured_listener && peer.is_plaintext()) {
         peer.door.gate = Some(Arc::new(ListenerSecurity { is_for_controllers: true, ..ListenerSecurity::default() }));
     }
     // Ignore the default value, with which a node that has only secured listeners would connect in plaintext.

@@ -138,7 +138,7 @@ impl Scrape {
     }
 
     pub fn usage(&self, value: fn(Usage) -> Value) -> Vec<Sample> {
-        self.process.usage.map(value).map(single).unwrap_or_default()
+        definition::optional(self.process.usage.map(value))
     }
 }
 

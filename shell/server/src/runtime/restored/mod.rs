@@ -17,7 +17,6 @@ mod join_record;
 use crate::config::{Address, Config, has_metadata};
 use crate::network::discovery;
 use crate::storage::disk::LocalDisk;
-use broker::MetaProperties;
 use broker::origin::{self, FORK_OFFSETS, Origin};
 use broker::quorum::Endpoint;
 use broker::remote::{Bucket, rehearsal};
@@ -187,7 +186,7 @@ fn address(Endpoint { host, port }: Endpoint) -> Address {
 }
 
 fn stored_cluster_id(directory: &Path) -> Option<String> {
-    MetaProperties::parse(&std::fs::read(directory.join(MetaProperties::FILE)).ok()?).cluster_id().map(str::to_owned)
+    crate::read_meta_properties(directory).ok()??.cluster_id().map(str::to_owned)
 }
 
 /// The file names show it, which saves every other cluster from reading its metadata log once more.

@@ -2,7 +2,7 @@
 //! that repeats can be suppressed.
 
 use super::handshake::Failure;
-use crate::network::frame_reader::{End, is_peer_gone};
+use crate::network::frame_reader::{End, lost};
 use rustls::{AlertDescription, CertificateError, Error};
 use std::io;
 use vltava_client::stores::explain;
@@ -19,7 +19,7 @@ pub fn refused(failure: &Failure) -> Option<String> {
         Failure::Gone { has_sent: true } => Some(
             "the client disconnected during the TLS handshake: it may not trust this broker's certificate".to_owned(),
         ),
-        Failure::Connection(error) => (!is_peer_gone(error)).then(|| format!("the connection failed: {error}")),
+        Failure::Connection(error) => lost(error).0,
     }
 }
 
