@@ -13,11 +13,12 @@ use crate::connection::{Cause, Connection, SocketEvent};
 use crate::connector::Dialer;
 use crate::error::Error;
 use crate::io_thread::IoThread;
+use crate::panics::lock;
 use client::{Event, Instant, LinkId, Now, Transmit};
 use std::collections::BTreeMap;
 use std::future::poll_fn;
 use std::pin::{Pin, pin};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 use tokio::runtime::Handle;
@@ -108,13 +109,6 @@ struct Held<E> {
     has_ended: bool,
 }
 
-impl<E> Inner<E> {
-    /// Ignores poisoning: a panic under the lock ends only the task in which it happened.
-    fn lock(&self) -> MutexGuard<'_, Held<E>> {
-        self.held.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-}
-
 impl<E: Engine> std::fmt::Debug for Owner<E> {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("Owner").finish_non_exhaustive()
@@ -123,7 +117,7 @@ impl<E: Engine> std::fmt::Debug for Owner<E> {
 
 impl<E: Engine> Drop for Owner<E> {
     fn drop(&mut self) {
-        self.0.lock().is_abandoned = true;
+        lock(&self.0.held).is_abandoned = true;
         self.0.kick.notify_one();
     }
 }
@@ -188,7 +182,7 @@ impl<E: Engine> Owner<E> {
     /// As `with`, for a command that returns when the engine must next be woken because of it.
     pub fn apply<R>(&self, command: impl FnOnce(&mut E, Now) -> (R, Option<Instant>)) -> Result<R, Error> {
         let inner = &self.0;
-        let mut held = inner.lock();
+        let mut held = lock(&inner.held);
         if held.has_ended {
             return Err(Error::Closed);
         }
@@ -205,11 +199,11 @@ impl<E: Engine> Owner<E> {
     }
 
     pub fn last_problem(&self) -> Option<String> {
-        self.0.last_problem.lock().unwrap_or_else(PoisonError::into_inner).problem.clone()
+        lock(&self.0.last_problem).problem.clone()
     }
 
     pub fn last_cause(&self) -> Cause {
-        self.0.last_problem.lock().unwrap_or_else(PoisonError::into_inner).cause
+        lock(&self.0.last_problem).cause
     }
 
     /// Fails if authentication has failed, so that waiting for a broker is pointless.
@@ -218,7 +212,7 @@ impl<E: Engine> Owner<E> {
     ///
     /// [`Error::Authentication`]
     pub fn admitted(&self) -> Result<(), Error> {
-        let last_problem = self.0.last_problem.lock().unwrap_or_else(PoisonError::into_inner);
+        let last_problem = lock(&self.0.last_problem);
         let denied = last_problem.problem.clone().filter(|_| last_problem.cause == Cause::Denied);
         denied.map_or(Ok(()), |problem| Err(Error::Authentication(problem)))
     }
@@ -288,7 +282,7 @@ impl<E: Engine> Driver<E> {
                     kicked.set(inner.kick.notified());
                     is_busy = true;
                 }
-                if self.application.has_ended(context) && inner.lock().is_abandoned {
+                if self.application.has_ended(context) && lock(&inner.held).is_abandoned {
                     return Poll::Ready(());
                 }
                 is_busy |= self.timer.as_mut().poll(context).is_ready();
@@ -342,7 +336,7 @@ impl<E: Engine> Driver<E> {
     /// Passes the pending events to the engine and executes its output. Returns whether it has finished.
     fn turn(&mut self) -> bool {
         let inner = self.inner.clone();
-        let mut held = inner.lock();
+        let mut held = lock(&inner.held);
         let now = inner.clock.now();
         held.read = now;
         held.is_kicked = false;
@@ -391,7 +385,7 @@ impl<E: Engine> Driver<E> {
         self.unlogged.push((address, Err(why.to_owned())));
         engine.on_problem(&problem, cause);
         let problem = Some(problem);
-        *self.inner.last_problem.lock().unwrap_or_else(PoisonError::into_inner) = LastProblem { problem, cause };
+        *lock(&self.inner.last_problem) = LastProblem { problem, cause };
     }
 
     fn transmit_all(&mut self, engine: &mut E) {
@@ -403,7 +397,7 @@ impl<E: Engine> Driver<E> {
     fn transmit(&mut self, engine: &mut E, transmit: Transmit) {
         match transmit {
             Transmit::Connect { link, host, port } => {
-                let mut last = self.inner.last_problem.lock().unwrap_or_else(PoisonError::into_inner);
+                let mut last = lock(&self.inner.last_problem);
                 if last.cause == Cause::Denied {
                     last.cause = Cause::Other;
                 }
@@ -436,7 +430,7 @@ impl<E: Engine> Driver<E> {
 
 impl<E: Engine> Drop for Driver<E> {
     fn drop(&mut self) {
-        let mut held = self.inner.lock();
+        let mut held = lock(&self.inner.held);
         held.has_ended = true;
         held.engine.end(&mut self.completions);
         drop(held);

@@ -1,8 +1,9 @@
 //! The threads that run clients' sockets and timers, so that nothing an application does to its own runtime delays them.
 
 use crate::error::Error;
+use crate::panics::lock;
 use std::cell::Cell;
-use std::sync::{Arc, Mutex, PoisonError, Weak, mpsc};
+use std::sync::{Arc, Mutex, Weak, mpsc};
 use tokio::runtime::{Builder, Handle};
 use tokio::sync::oneshot;
 
@@ -49,7 +50,7 @@ impl IoThread {
     /// The thread that all admin clients share. They run no code of the application on it.
     pub fn for_admin() -> Result<Arc<IoThread>, Error> {
         static SHARED: Mutex<Weak<IoThread>> = Mutex::new(Weak::new());
-        let mut shared = SHARED.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut shared = lock(&SHARED);
         let thread = shared.upgrade().map_or_else(|| IoThread::start("vltava-admin"), Ok)?;
         *shared = Arc::downgrade(&thread);
         Ok(thread)

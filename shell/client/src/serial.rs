@@ -4,7 +4,7 @@
 
 use crate::consumer::Consumer;
 use crate::error::Error;
-use crate::panics;
+use crate::panics::{self, lock};
 use crate::producer::{DeliveryFuture, Producer};
 use bytes::Bytes;
 use client::{Consumed, ConsumedRecord, ProducerRecord, TopicPartition, Uuid};
@@ -12,7 +12,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use std::collections::BTreeMap;
 use std::fmt::Display;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 /// Serializes a key or value for a topic. `None` is null. It is synchronous, so fetch schemas beforehand.
@@ -194,7 +194,7 @@ impl<K, V> TypedConsumer<K, V> {
     /// [`last_failure`](Self::last_failure) then has the record, and the error repeats until you seek past it. Also any
     /// error of [`Consumer::poll`].
     pub async fn poll(&self, timeout: Duration) -> Result<Vec<TypedRecord<K, V>>, Error> {
-        *self.failure() = None;
+        *lock(&self.last_failure) = None;
         let polled = self.consumer.poll(timeout).await?;
         let (mut typed, mut failure, mut unreturned) = (Vec::new(), None, BTreeMap::new());
         for Consumed { spot, records, .. } in polled {
@@ -218,7 +218,7 @@ impl<K, V> TypedConsumer<K, V> {
             self.consumer.rewind(&unreturned);
         }
         match failure.filter(|_| typed.is_empty()) {
-            Some(failure) => Err(Error::Serialization(self.failure().insert(failure).to_string())),
+            Some(failure) => Err(Error::Serialization(lock(&self.last_failure).insert(failure).to_string())),
             None => Ok(typed),
         }
     }
@@ -226,11 +226,7 @@ impl<K, V> TypedConsumer<K, V> {
     /// Returns the record at which the last poll failed with [`Error::Serialization`].
     #[must_use]
     pub fn last_failure(&self) -> Option<DeserializationError> {
-        self.failure().clone()
-    }
-
-    fn failure(&self) -> MutexGuard<'_, Option<DeserializationError>> {
-        self.last_failure.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.last_failure).clone()
     }
 
     /// A panic would drop the poll's other records, although their offsets count as consumed.

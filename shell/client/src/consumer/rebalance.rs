@@ -6,9 +6,9 @@
 use super::state::{ConsumerState, PollStep};
 use super::{Consumer, RebalanceFuture, RebalanceListener, Role};
 use crate::error::Error;
-use crate::panics::{self, Panic};
+use crate::panics::{self, Panic, lock};
 use client::{ConsumerEvent, Now, TopicPartition};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::task::{Context, Wake, Waker};
 use tokio::runtime::Handle;
 use tokio::sync::{Notify, oneshot};
@@ -165,24 +165,20 @@ impl Consumer {
             client: self.client.clone(),
             ..*self
         };
-        *self.pending_callback() = Some(Box::pin(consumer.run_callback(callback)));
+        *lock(&self.callback.0) = Some(Box::pin(consumer.run_callback(callback)));
         self.poll_callback();
     }
 
-    fn pending_callback(&self) -> MutexGuard<'_, Option<RebalanceFuture<'static>>> {
-        self.callback.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     pub(super) fn poll_callback(&self) {
-        let Some(mut running) = self.pending_callback().take() else { return };
+        let Some(mut running) = lock(&self.callback.0).take() else { return };
         let waker = Waker::from(Arc::new(WakeCalls(self.wakeup.clone())));
         if running.as_mut().poll(&mut Context::from_waker(&waker)).is_pending() {
-            *self.pending_callback() = Some(running);
+            *lock(&self.callback.0) = Some(running);
         }
     }
 
     pub(super) fn detach_callback(&self) {
-        let Some(running) = self.pending_callback().take() else { return };
+        let Some(running) = lock(&self.callback.0).take() else { return };
         let running = running.in_current_span().with_current_subscriber();
         // The listener's timers, sockets and tasks belong to the application's runtime.
         let application = Handle::try_current().ok();

@@ -1,8 +1,9 @@
 //! The partitioners that `partitioner.class` selects by name.
 
+use crate::panics::lock;
 use client::{Partitioner, Partitioning};
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 
 type Factories = BTreeMap<String, Arc<dyn Fn() -> Partitioning + Send + Sync>>;
 
@@ -33,5 +34,5 @@ pub(super) fn named(name: &str) -> Result<Partitioning, String> {
 
 fn factories() -> MutexGuard<'static, Factories> {
     static FACTORIES: Mutex<Factories> = Mutex::new(BTreeMap::new());
-    FACTORIES.lock().unwrap_or_else(PoisonError::into_inner)
+    lock(&FACTORIES)
 }

@@ -1,10 +1,11 @@
 //! Delivers a batch's result to the futures and callbacks of its records.
 
 use crate::error::Error;
+use crate::panics::lock;
 use client::{Offset, PartitionIndex, ProducerRecord, RecordLocation, Text, Timestamp};
 use std::future::Future;
 use std::pin::Pin;
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Arc, Mutex, OnceLock};
 use std::task::{Context, Poll, Waker};
 
 /// The error of [`Producer::deliver`](crate::Producer::deliver).
@@ -129,7 +130,7 @@ impl DeliveryFuture {
 
     pub(super) fn call_back(&self, callback: Callback) {
         let copy = DeliveryFuture { batch: self.batch.clone(), waiting: None, ..*self };
-        let mut waiting = self.batch.waiting();
+        let mut waiting = lock(&self.batch.waiting);
         // `resolve` sets the outcome before it takes the waiters, so check it under the lock.
         let Some(outcome) = self.batch.outcome.get() else { return waiting.callbacks.push((copy, callback)) };
         drop(waiting);
@@ -173,15 +174,11 @@ impl std::fmt::Debug for Waiting {
 }
 
 impl Batch {
-    fn waiting(&self) -> MutexGuard<'_, Waiting> {
-        self.waiting.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     fn poll(&self, slot: &mut Option<usize>, context: &mut Context<'_>) -> Poll<&Outcome> {
         if let Some(outcome) = self.outcome.get() {
             return Poll::Ready(outcome);
         }
-        let mut waiting = self.waiting();
+        let mut waiting = lock(&self.waiting);
         // `resolve` sets the outcome before it takes the waiters, so check it again under the lock.
         if let Some(outcome) = self.outcome.get() {
             return Poll::Ready(outcome);
@@ -204,7 +201,7 @@ impl Batch {
     pub(super) fn resolve(&self, outcome: Outcome) {
         // The first outcome wins.
         let outcome = self.outcome.get_or_init(|| outcome);
-        let Waiting { wakers, callbacks } = std::mem::take(&mut *self.waiting());
+        let Waiting { wakers, callbacks } = std::mem::take(&mut *lock(&self.waiting));
         wakers.into_iter().for_each(Waker::wake);
         for (future, callback) in callbacks {
             crate::panics::call_back(|| callback(future.metadata(outcome)));

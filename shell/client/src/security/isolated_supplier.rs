@@ -1,8 +1,9 @@
 //! Runs token suppliers away from the clients' I/O threads, where blocking would stop heartbeats.
 
 use super::{Token, TokenSupplier};
+use crate::panics::lock;
 use std::io::{Error, ErrorKind, Result};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use tokio::runtime::{Builder, Handle};
 use tokio::sync::{Semaphore, oneshot};
 
@@ -43,7 +44,7 @@ impl IsolatedSupplier {
 /// It lasts as long as the process, because clients may share a supplier, with its tasks and pooled connections.
 fn runtime() -> Result<Handle> {
     static RUNTIME: Mutex<Option<Handle>> = Mutex::new(None);
-    let mut shared = RUNTIME.lock().unwrap_or_else(PoisonError::into_inner);
+    let mut shared = lock(&RUNTIME);
     if let Some(handle) = &*shared {
         return Ok(handle.clone());
     }

@@ -3,6 +3,7 @@
 use super::ssl_options::{Checked, Options};
 pub use super::trust::suites;
 use super::trust::{Stamp, Trust};
+use crate::panics::lock;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::client::{Resumption, verify_server_name};
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
@@ -10,7 +11,7 @@ use rustls::server::ParsedCertificate;
 use rustls::{AlertDescription, CertificateError, ClientConfig, DigitallySignedStruct, SignatureScheme};
 use std::fmt;
 use std::io::{Error, ErrorKind, Result};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
@@ -52,7 +53,7 @@ impl Tls {
     /// The client configuration for the current content of the stores.
     fn config(&self) -> Checked<Arc<ClientConfig>> {
         let stamps = self.options.stamps();
-        let mut cached = self.made.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut cached = lock(&self.made);
         if let Some((_, config)) = cached.as_ref().filter(|(read, _)| *read == stamps) {
             return Ok(config.clone());
         }

@@ -2,10 +2,11 @@
 //!
 //! Unlike `FuturesUnordered`, it cancels futures by their id, and adds no crate to the client's build.
 
+use crate::panics::lock;
 use std::collections::{BTreeMap, VecDeque};
 use std::pin::Pin;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll, Wake, Waker};
 
 pub(super) type Task<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
@@ -86,8 +87,4 @@ impl Wake for TaskWaker {
         drop(woken);
         parent.into_iter().for_each(Waker::wake);
     }
-}
-
-fn lock(woken: &Mutex<Woken>) -> MutexGuard<'_, Woken> {
-    woken.lock().unwrap_or_else(PoisonError::into_inner)
 }

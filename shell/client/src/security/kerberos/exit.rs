@@ -4,6 +4,7 @@
 //! threads that obtain and renew tickets are not joined, so any program could end that way.
 #![expect(unsafe_code, reason = "`atexit` is standard C, and its handler does not unwind")]
 
+use crate::panics::lock;
 use std::cell::Cell;
 use std::ffi::c_int;
 use std::ops::Deref;
@@ -43,7 +44,7 @@ extern "C" fn end_calls() {
 }
 
 fn calls() -> MutexGuard<'static, Calls> {
-    CALLS.lock().unwrap_or_else(PoisonError::into_inner)
+    lock(&CALLS)
 }
 
 /// A function of the library.

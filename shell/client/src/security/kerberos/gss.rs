@@ -3,11 +3,12 @@
 
 use super::LoginOptions;
 use super::library::{Buffer, Error, Handle, Library, Oid, OidSet, Store, c_string, library};
+use crate::panics::lock;
 use client::gssapi::{Accepted, Initiated, SecurityContext};
 use std::ffi::{CStr, c_int};
 use std::fmt;
 use std::ptr::{null, null_mut};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 const KERBEROS_5: Oid = Oid { length: 9, elements: b"\x2a\x86\x48\x86\xf7\x12\x01\x02\x02".as_ptr() };
@@ -192,20 +193,14 @@ impl State {
     }
 }
 
-impl Context {
-    fn state(&self) -> MutexGuard<'_, State> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-}
-
 impl SecurityContext for Context {
     fn verify_acceptor(&self, token: &[u8]) -> Result<(), String> {
-        self.state().initiate(None, token, COMPLETE)?;
+        lock(&self.0).initiate(None, token, COMPLETE)?;
         Ok(())
     }
 
     fn wrap(&self, message: &[u8]) -> Result<Vec<u8>, String> {
-        let state = self.state();
+        let state = lock(&self.0);
         Ok(state.library.output(COMPLETE, |minor, out| unsafe {
             state.library.gss_wrap.enter()(minor, state.handle, 0, 0, &borrow(message), null_mut(), out)
         })?)
@@ -213,7 +208,7 @@ impl SecurityContext for Context {
 
     fn unwrap(&self, token: &[u8]) -> Result<Vec<u8>, String> {
         // The library rotates a token in place (RFC 4121, section 4.2.5), so it gets a copy.
-        let (state, mut token) = (self.state(), token.to_vec());
+        let (state, mut token) = (lock(&self.0), token.to_vec());
         let input = Buffer { length: token.len(), value: token.as_mut_ptr() };
         Ok(state.library.output(COMPLETE, |minor, out| unsafe {
             state.library.gss_unwrap.enter()(minor, state.handle, &raw const input, out, null_mut(), null_mut())

@@ -11,12 +11,13 @@ use super::gss::{Credential, Name};
 use super::krb5::{Krb5, MemoryCache};
 use super::library::Error;
 use super::{LoginOptions, Renewal};
+use crate::panics::lock;
 use client::Credentials;
 use client::gssapi::Initiated;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::sync::mpsc::{self, Receiver, RecvTimeoutError, Sender};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Mutex, Weak};
 use std::time::{Duration, Instant};
 use std::{fmt, io, thread};
 use tokio::sync::{Mutex as AsyncMutex, oneshot};
@@ -234,8 +235,4 @@ impl Shared {
             Some(Cache::External(_) | Cache::Private(_)) | None => self.login_with_keytab().map(drop),
         }
     }
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -2,9 +2,10 @@
 
 use super::signature::Signer;
 use crate::Token;
+use crate::panics::lock;
 use object_store::RetryConfig;
 use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey, AwsCredentialProvider};
-use std::sync::{Mutex, PoisonError};
+use std::sync::Mutex;
 use std::time::Duration;
 
 pub const ADVICE: &str =
@@ -24,7 +25,7 @@ pub async fn token(region: String) -> Result<Token, String> {
 }
 
 fn provider(region: &str) -> Result<AwsCredentialProvider, String> {
-    let mut shared = PROVIDER.lock().unwrap_or_else(PoisonError::into_inner);
+    let mut shared = lock(&PROVIDER);
     if let Some(provider) = &*shared {
         return Ok(provider.clone());
     }
