@@ -4,7 +4,7 @@
 //! (KIP-134).
 
 use super::command::{Generation, Join, JoinReply, Reply, SyncReply};
-use super::state::{Group, InitialDelay, Member, State, milliseconds};
+use super::state::{Group, InitialDelay, Member, State};
 use super::{Config, Step, Timer, Token, Undo, records};
 use bytes::Bytes;
 use types::limits::{GROUP_MEMBERS_MAX, GROUP_PENDING_MEMBERS_MAX};
@@ -49,8 +49,7 @@ impl Group {
             if self.pending.len() >= GROUP_PENDING_MEMBERS_MAX {
                 return step.respond(token, refusal(Text::default(), ErrorCode::GROUP_MAX_SIZE_REACHED));
             }
-            let until = step.now.at.plus_ms(milliseconds(join.session_timeout_ms));
-            step.timers.set(self.session(&member), until);
+            step.start_timer(self.session(&member), join.session_timeout_ms);
             self.pending.insert(member.clone());
             step.respond(token, refusal(member, ErrorCode::MEMBER_ID_REQUIRED));
         } else {
@@ -216,8 +215,7 @@ impl Group {
     /// Restarts the member's session timer.
     pub fn touch(&mut self, step: &mut Step, id: &Text) {
         let member = self.member(id).expect("only a member has a session");
-        let until = step.now.at.plus_ms(milliseconds(member.session_timeout_ms));
-        step.timers.set(self.session(id), until);
+        step.start_timer(self.session(id), member.session_timeout_ms);
     }
 
     /// Removes a member, pending or not. Its parked requests fail, so that it can retry if it is alive.

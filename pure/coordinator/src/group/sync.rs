@@ -35,11 +35,13 @@ impl Group {
         }
     }
 
+    fn validate_generation(&self, id: &Text, instance: Option<&Text>, generation: Generation) -> Result<(), ErrorCode> {
+        self.validate(id, instance)?;
+        if generation == self.generation { Ok(()) } else { Err(ErrorCode::ILLEGAL_GENERATION) }
+    }
+
     fn validate_sync(&self, sync: &Sync) -> Result<(), ErrorCode> {
-        self.validate(&sync.member, sync.instance.as_ref())?;
-        if sync.generation != self.generation {
-            return Err(ErrorCode::ILLEGAL_GENERATION);
-        }
+        self.validate_generation(&sync.member, sync.instance.as_ref(), sync.generation)?;
         if differ(&sync.protocol_type, &self.protocol_type) || differ(&sync.protocol, &self.protocol) {
             return Err(ErrorCode::INCONSISTENT_GROUP_PROTOCOL);
         }
@@ -124,11 +126,10 @@ impl Group {
     }
 
     pub fn heartbeat(&mut self, step: &mut Step, heartbeat: &Heartbeat) -> ErrorCode {
-        if let Err(error) = self.validate(&heartbeat.member, heartbeat.instance.as_ref()) {
+        if let Err(error) =
+            self.validate_generation(&heartbeat.member, heartbeat.instance.as_ref(), heartbeat.generation)
+        {
             return error;
-        }
-        if heartbeat.generation != self.generation {
-            return ErrorCode::ILLEGAL_GENERATION;
         }
         self.confirm_generation(step, &heartbeat.member);
         match self.state() {
@@ -161,10 +162,7 @@ impl Group {
             return Ok(());
         }
         if *generation >= Generation(0) || !member.is_empty() || instance.is_some() {
-            self.validate(member, instance.as_ref())?;
-            if *generation != self.generation {
-                return Err(ErrorCode::ILLEGAL_GENERATION);
-            }
+            self.validate_generation(member, instance.as_ref(), *generation)?;
         } else if !is_empty && !in_transaction {
             return Err(ErrorCode::UNKNOWN_MEMBER_ID);
         }

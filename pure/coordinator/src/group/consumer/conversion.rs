@@ -9,7 +9,7 @@
 //! `GROUP_ID_NOT_FOUND` with the reason.
 
 use super::describe::named;
-use super::member::{Classic, Current, Member, MemberState, Metadata, flatten};
+use super::member::{Classic, Current, Member, Metadata, flatten};
 use super::update::Update;
 use super::{Config, Group, TopicPartitions, records};
 use crate::group::cluster::Cluster;
@@ -161,8 +161,7 @@ pub(super) fn downgrade_with(outer: &mut classic::Group, step: &mut Step, update
     let group: &Group = outer.as_modern().expect("only a consumer group is downgraded");
     let others = || group.members.iter().filter(|(id, _)| **id != update.old_id);
     let classic = to_classic(group, step, others().chain([(&update.id, &update.member)]));
-    let is_reconciled =
-        |member: &Member| member.current.state == MemberState::Stable && member.current.epoch == update.group_epoch;
+    let is_reconciled = |member: &Member| member.current.is_reconciled_to(update.group_epoch);
     let is_settled = is_reconciled(&update.member) && others().all(|(_, member)| is_reconciled(member));
     step.out.records.extend(records::member_tombstones(&group.id, &update.id));
     install(outer, step, classic, !is_settled);
