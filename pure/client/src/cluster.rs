@@ -417,6 +417,10 @@ impl Cluster {
         self.metadata.brokers.get(&node)?.rack.as_ref()
     }
 
+    pub(crate) fn has_broker(&self, node: NodeId) -> bool {
+        self.metadata.brokers.contains_key(&node)
+    }
+
     pub fn brokers(&self) -> impl Iterator<Item = &Broker> {
         self.metadata.brokers.values()
     }
@@ -555,7 +559,7 @@ impl Cluster {
             return self.metadata.controller.is_some();
         }
         // A cached leader outlives older metadata, which may not list its broker.
-        let is_listed = |leader| self.metadata.brokers.contains_key(&leader);
+        let is_listed = |leader| self.has_broker(leader);
         self.wanted.iter().all(|name| {
             self.metadata.topic(name).is_some_and(|topic| {
                 topic.error.is_ok() && topic.partitions.iter().all(|partition| partition.leader.is_some_and(is_listed))
@@ -614,7 +618,7 @@ impl Cluster {
             _ if self.discovery == Discovery::Direct => self.link_to(now, Peer::Bootstrap(0)),
             Target::Any => self.find_any(now),
             Target::Controller => match self.metadata.controller {
-                Some(node) if self.metadata.brokers.contains_key(&node) => self.link_to(now, Peer::Node(node)),
+                Some(node) if self.has_broker(node) => self.link_to(now, Peer::Node(node)),
                 _ => self.find_any(now),
             },
             Target::Node(node) => self.link_to(now, Peer::Node(node)),
@@ -741,7 +745,7 @@ impl Cluster {
         for (target, held) in std::mem::take(&mut self.held) {
             // A node that is missing from the metadata has no usable address, but a refresh may list it again.
             let is_unknown = matches!(target, Target::Node(node) | Target::Coordinator(node)
-                if self.discovery != Discovery::Direct && !self.metadata.brokers.contains_key(&node));
+                if self.discovery != Discovery::Direct && !self.has_broker(node));
             if is_unknown {
                 self.refresh_soon(now);
             }

@@ -477,7 +477,8 @@ impl Consumer {
         self.fetcher.drive(&mut context);
         let subscribed = self.group.iter().flat_map(Group::topics);
         let assigned = self.fetcher.assigned().chain(self.group.iter().flat_map(Group::awaiting));
-        self.topic_errors.check(&mut context, subscribed, assigned.map(|(partition, _)| partition));
+        let assigned = assigned.map(|(partition, _)| partition);
+        self.events.extend(self.topic_errors.check(now.at, &self.cluster, subscribed, assigned));
         self.forget_unused_topics();
     }
 

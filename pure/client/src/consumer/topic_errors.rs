@@ -1,6 +1,7 @@
 //! Reports subscribed or assigned topics that the metadata shows to be missing, invalid or unauthorized.
 
-use super::{ConsumerEvent, Context, TopicPartition};
+use super::{ConsumerEvent, TopicPartition};
+use crate::cluster::Cluster;
 use std::collections::{BTreeMap, BTreeSet};
 use types::{ErrorCode, Instant, PartitionIndex, Text};
 
@@ -18,21 +19,22 @@ pub struct TopicErrors {
 }
 
 impl TopicErrors {
-    /// Reports errors of subscribed topics and assigned partitions, once per metadata response.
+    /// Returns the errors of subscribed topics and assigned partitions, once per metadata response.
     pub fn check<'a>(
         &mut self,
-        context: &mut Context,
+        now: Instant,
+        cluster: &Cluster,
         subscribed: impl Iterator<Item = &'a Text>,
         assigned: impl Iterator<Item = &'a TopicPartition>,
-    ) {
-        let epoch = context.cluster.metadata_epoch();
+    ) -> Vec<ConsumerEvent> {
+        let epoch = cluster.metadata_epoch();
         if std::mem::replace(&mut self.seen, epoch) == epoch {
-            return;
+            return Vec::new();
         }
         let (mut refused, mut missing) = (BTreeMap::new(), BTreeSet::new());
         let assigned = assigned.map(|(topic, partition)| (topic, Some(*partition)));
         for (topic, partition) in subscribed.map(|topic| (topic, None)).chain(assigned) {
-            let Some(known) = context.cluster.topic(topic) else { continue };
+            let Some(known) = cluster.topic(topic) else { continue };
             match known.error {
                 code @ (ErrorCode::TOPIC_AUTHORIZATION_FAILED | ErrorCode::INVALID_TOPIC_EXCEPTION) => {
                     refused.insert(topic.clone(), code);
@@ -46,18 +48,19 @@ impl TopicErrors {
                 _ => {}
             }
         }
-        let now = context.now.at;
+        let mut events = Vec::new();
         self.refused
             .retain(|topic, reported_at| refused.contains_key(topic) && now < reported_at.plus_ms(REPORT_INTERVAL_MS));
         for (topic, code) in refused {
             if !self.refused.contains_key(&topic) {
                 self.refused.insert(topic.clone(), now);
-                context.events.push_back(ConsumerEvent::TopicRefused { topic, code });
+                events.push(ConsumerEvent::TopicRefused { topic, code });
             }
         }
         for (topic, partition) in missing.difference(&self.missing).cloned() {
-            context.events.push_back(ConsumerEvent::Missing { topic, partition });
+            events.push(ConsumerEvent::Missing { topic, partition });
         }
         self.missing = missing;
+        events
     }
 }

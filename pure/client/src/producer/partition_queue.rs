@@ -47,6 +47,7 @@ pub struct Batch<T> {
     /// Set from the first send on: the batch may be stored with this stamp.
     pub stamp: Option<Stamp>,
     not_before: Instant,
+    /// How often it has failed before.
     pub failed: u32,
 }
 
@@ -321,18 +322,13 @@ impl<T> PartitionQueue<T> {
         Some(self.in_flight.remove(at))
     }
 
-    pub fn is_in_flight(&self, serial: u64) -> bool {
-        self.in_flight.iter().any(|batch| batch.serial == serial)
+    pub fn in_flight(&self, serial: u64) -> Option<&Batch<T>> {
+        self.in_flight.iter().find(|batch| batch.serial == serial)
     }
 
     /// The delivery deadline of an in-flight batch; never for any other.
     pub fn deadline(&self, serial: u64) -> Instant {
-        self.in_flight.iter().find(|batch| batch.serial == serial).map_or(Instant(u64::MAX), |batch| batch.deadline)
-    }
-
-    /// How often an in-flight batch has failed before.
-    pub fn failed(&self, serial: u64) -> u32 {
-        self.in_flight.iter().find(|batch| batch.serial == serial).map_or(0, |batch| batch.failed)
+        self.in_flight(serial).map_or(Instant(u64::MAX), |batch| batch.deadline)
     }
 
     /// Requeues a batch for a retry with the same stamp. Returns its record count.

@@ -101,12 +101,13 @@ impl<T: Default> Producer<T> {
 
     /// Requeues a batch, or fails it with `code` if `retries` is exhausted.
     fn retry(&mut self, now: Now, queue_id: QueueId, serial: u64, code: ErrorCode) {
-        let Some(queue) = self.topics.queue(queue_id).filter(|queue| queue.is_in_flight(serial)) else { return };
-        if queue.failed(serial) >= self.options.cluster.retries_max {
+        let Some(queue) = self.topics.queue(queue_id) else { return };
+        let Some(failed) = queue.in_flight(serial).map(|batch| batch.failed) else { return };
+        if failed >= self.options.cluster.retries_max {
             return self.refuse(queue_id, serial, code, None);
         }
         self.metrics.batches_retried += 1;
-        let wait_ms = self.cluster.backoff_ms(queue.failed(serial));
+        let wait_ms = self.cluster.backoff_ms(failed);
         self.metrics.records_retried += queue.put_back(serial, now.at.plus_ms(wait_ms));
         self.topics.active.insert(queue_id);
     }
@@ -119,7 +120,7 @@ impl<T: Default> Producer<T> {
         result: &wire::produce_response::PartitionProduceResponse,
     ) {
         // Ignore the response for a batch that has already failed.
-        let Some(queue) = self.topics.queue(queue_id).filter(|queue| queue.is_in_flight(serial)) else { return };
+        let Some(queue) = self.topics.queue(queue_id).filter(|queue| queue.in_flight(serial).is_some()) else { return };
         // The split count serves as a unique id, since batches are split one at a time.
         let number = self.metrics.batches_split;
         if result.error_code == ErrorCode::MESSAGE_TOO_LARGE

@@ -102,10 +102,13 @@ impl Refused {
     }
 
     /// An empty message counts as none. It is the protocol's default, which brokers send with many denials.
+    pub(crate) fn new(code: ErrorCode, message: Option<&Text>) -> Refused {
+        Refused { code, message: message.filter(|message| !message.is_empty()).map(Text::to_string) }
+    }
+
     #[doc(hidden)]
     pub fn check(code: ErrorCode, message: Option<&Text>) -> Result<(), Refused> {
-        let message = message.filter(|message| !message.is_empty());
-        if code.is_ok() { Ok(()) } else { Err(Refused { code, message: message.map(Text::to_string) }) }
+        if code.is_ok() { Ok(()) } else { Err(Refused::new(code, message)) }
     }
 
     /// Returns whether the error is retriable, later or on another broker.

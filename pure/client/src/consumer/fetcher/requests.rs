@@ -89,8 +89,7 @@ impl Fetcher {
                     partition_state.topic_id = Some(topic).filter(|id| !id.is_zero());
                     partition_state.preferred = partition_state.preferred.filter(|(_, until)| now < *until);
                     let replica = partition_state.preferred.map(|(node, _)| node);
-                    let is_known = |node: &NodeId| context.cluster.brokers().any(|broker| broker.node == *node);
-                    let node = replica.filter(is_known).unwrap_or(leader);
+                    let node = replica.filter(|node| context.cluster.has_broker(*node)).unwrap_or(leader);
                     if budget
                         .map_or_else(|| partition_state.is_full(enough_bytes), |it| it.is_spent_by(partition_state))
                     {

@@ -250,7 +250,7 @@ impl Fetcher {
         };
         let Some(partition_state) = self.states.get_mut(partition).filter(is_awaited) else { return };
         let from_replica = partition_state.preferred.is_some_and(|(node, _)| node == pending.node);
-        let is_listed = |node| context.cluster.brokers().any(|broker| broker.node == NodeId(node));
+        let is_listed = |node| context.cluster.has_broker(NodeId(node));
         match data.error_code {
             // The leader returns no records until the consumer turns to that replica.
             ErrorCode::NONE if data.preferred_read_replica >= 0 && !is_listed(data.preferred_read_replica) => {

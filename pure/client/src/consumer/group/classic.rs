@@ -1,5 +1,6 @@
 //! The classic group protocol: JoinGroup, assignment by the leader, SyncGroup and heartbeats.
 
+use super::responses::cause_of;
 use super::{Group, Phase, millis};
 use crate::cluster::{Cluster, Failure, Outcome, Target};
 use crate::consumer::assignor::{Assignor, Member};
@@ -162,23 +163,18 @@ impl Group {
     pub(super) fn on_join_response(&mut self, context: &mut Context, fetcher: &mut Fetcher, result: &Outcome) {
         self.phase = Phase::Unjoined;
         let response = match result {
-            Ok(Response::JoinGroup(response)) => response,
-            Ok(_) => return self.back_off(context),
-            Err(Failure::Unsupported) => {
-                let why = "group.instance.id requires Kafka 2.3 or newer: remove it";
-                return self.refused(context, fetcher, ErrorCode::UNSUPPORTED_VERSION, Some(why.into()));
-            }
-            Err(failure) => return self.on_result(context, fetcher, Err(*failure)),
-        };
-        match response.error_code {
-            ErrorCode::NONE => {}
-            ErrorCode::MEMBER_ID_REQUIRED => {
+            Ok(Response::JoinGroup(response)) if response.error_code.is_ok() => response,
+            Ok(Response::JoinGroup(response)) if response.error_code == ErrorCode::MEMBER_ID_REQUIRED => {
                 self.member_id = response.member_id.detached();
                 self.phase = Phase::Committing;
                 return;
             }
-            code => return self.on_result(context, fetcher, Ok(code)),
-        }
+            Err(Failure::Unsupported) => {
+                let why = "group.instance.id requires Kafka 2.3 or newer: remove it";
+                return self.refused(context, fetcher, ErrorCode::UNSUPPORTED_VERSION, Some(why.into()));
+            }
+            Ok(_) | Err(_) => return self.on_result(context, fetcher, cause_of(result)),
+        };
         let chosen = response.protocol_name.as_deref().unwrap_or_default();
         let Some(assignor) = self.options.assignors.iter().find(|assignor| assignor.name() == chosen) else {
             return self.refused(context, fetcher, ErrorCode::INCONSISTENT_GROUP_PROTOCOL, None);
@@ -211,9 +207,7 @@ impl Group {
         self.phase = Phase::Unjoined;
         let response = match result {
             Ok(Response::SyncGroup(response)) if response.error_code.is_ok() => response,
-            Ok(Response::SyncGroup(response)) => return self.on_result(context, fetcher, Ok(response.error_code)),
-            Ok(_) => return self.back_off(context),
-            Err(failure) => return self.on_result(context, fetcher, Err(*failure)),
+            Ok(_) | Err(_) => return self.on_result(context, fetcher, cause_of(result)),
         };
         let now = context.now.at;
         self.failed = 0;

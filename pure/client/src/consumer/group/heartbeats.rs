@@ -2,7 +2,7 @@
 //!
 //! Commits, revocation and leaving are shared with the classic protocol. The assignor runs on the coordinator.
 
-use super::responses::is_refusal;
+use super::responses::{cause_of, is_refusal};
 use super::{Context, Fetcher, Group, Phase, TopicPartition, millis};
 use crate::admin::{indexes_by_topic, to_topic_partition};
 use crate::cluster::{Call, Cluster, Failure, Outcome, Target};
@@ -177,8 +177,7 @@ impl Group {
             }
             other => {
                 self.heartbeats.reported = None;
-                let code = other.as_ref().map(|_| ErrorCode::UNKNOWN_SERVER_ERROR).map_err(|failure| *failure);
-                return self.on_result(context, fetcher, code);
+                return self.on_result(context, fetcher, cause_of(other));
             }
         };
         match response.error_code {

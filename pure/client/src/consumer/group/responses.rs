@@ -81,7 +81,7 @@ impl Group {
     fn found(&mut self, context: &mut Context, fetcher: &mut Fetcher, result: &Outcome) {
         if let Ok(Response::FindCoordinator(response)) = result {
             match coordinator(response) {
-                Ok(node) if context.cluster.brokers().any(|broker| broker.node == node) => {
+                Ok(node) if context.cluster.has_broker(node) => {
                     self.coordinator = Some(node);
                     self.failed = 0;
                     return;

@@ -2,7 +2,7 @@
 //!
 //! Assignments take effect at once. Nothing is revoked, because records are locked individually.
 
-use super::{PartitionId, ShareEvent, rejection};
+use super::{PartitionId, ShareEvent};
 use crate::admin::{AdminRequest, FindCoordinator, Refused, coordinator};
 use crate::cluster::{Call, Cluster, Failure, Outcome, Target};
 use std::collections::BTreeSet;
@@ -174,8 +174,8 @@ impl Membership {
             let heartbeat = self.heartbeat.take_if(|heartbeat| heartbeat.call == call)?;
             match result {
                 Ok(Response::ShareGroupHeartbeat(response)) => self.on_heartbeat(now, heartbeat, response),
-                Err(Failure::Unsupported) => Err(rejection(ErrorCode::UNSUPPORTED_VERSION, None)),
-                Ok(_) | Err(_) => Err(rejection(ErrorCode::COORDINATOR_NOT_AVAILABLE, None)),
+                Err(Failure::Unsupported) => Err(Refused::new(ErrorCode::UNSUPPORTED_VERSION, None)),
+                Ok(_) | Err(_) => Err(Refused::new(ErrorCode::COORDINATOR_NOT_AVAILABLE, None)),
             }
         };
         let error = outcome.err()?;
@@ -186,10 +186,10 @@ impl Membership {
     }
 
     fn on_coordinator(&mut self, now: Instant, cluster: &mut Cluster, result: &Outcome) -> Result<(), Refused> {
-        let unavailable = || rejection(ErrorCode::COORDINATOR_NOT_AVAILABLE, None);
+        let unavailable = || Refused::new(ErrorCode::COORDINATOR_NOT_AVAILABLE, None);
         let Ok(Response::FindCoordinator(response)) = result else { return Err(unavailable()) };
         let node = coordinator(response)?;
-        if !cluster.brokers().any(|broker| broker.node == node) {
+        if !cluster.has_broker(node) {
             cluster.learn(now);
             return Err(unavailable());
         }
@@ -204,7 +204,7 @@ impl Membership {
         response: &ShareGroupHeartbeatResponse,
     ) -> Result<(), Refused> {
         if !response.error_code.is_ok() {
-            return Err(rejection(response.error_code, response.error_message.as_ref()));
+            return Err(Refused::new(response.error_code, response.error_message.as_ref()));
         }
         self.failures = 0;
         if heartbeat.epoch == LEAVE_EPOCH {

@@ -20,8 +20,7 @@ pub use events::{AcknowledgeError, Acknowledged, ShareEvent, UsageError};
 pub use options::{AcknowledgementMode, AcquireMode, ShareConsumerOptions};
 
 use super::topic_errors::TopicErrors;
-use super::{ConsumerEvent, Context, TopicPartition};
-use crate::admin::Refused;
+use super::{ConsumerEvent, TopicPartition};
 use crate::cluster::Cluster;
 use crate::{Event, Transmit};
 use acquisition::Acquisition;
@@ -31,7 +30,7 @@ use requests::Rotation;
 use responses::Backoff;
 use session::Session;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
-use types::{ErrorCode, Instant, NodeId, Now, PartitionIndex, Text, TopicId};
+use types::{Instant, NodeId, Now, PartitionIndex, Text, TopicId};
 
 type PartitionId = (TopicId, PartitionIndex);
 
@@ -280,10 +279,7 @@ impl ShareConsumer {
     }
 
     fn check_topics(&mut self, now: Now) {
-        let mut events = VecDeque::new();
-        let mut context = Context { now, cluster: &mut self.cluster, events: &mut events };
-        self.topic_errors.check(&mut context, self.membership.topics.iter(), std::iter::empty());
-        for event in events {
+        for event in self.topic_errors.check(now.at, &self.cluster, self.membership.topics.iter(), std::iter::empty()) {
             if let ConsumerEvent::TopicRefused { topic, code } = event {
                 self.events.push_back(ShareEvent::TopicFailed { topic, code });
             } else if let ConsumerEvent::Missing { topic, .. } = event {
@@ -298,10 +294,6 @@ impl ShareConsumer {
         let timers = timers.chain(self.overdue_at()).filter(|at| *at > self.now);
         timers.chain(self.cluster.next_wake()).min()
     }
-}
-
-fn rejection(code: ErrorCode, message: Option<&Text>) -> Refused {
-    Refused { code, message: message.filter(|message| !message.is_empty()).map(Text::to_string) }
 }
 
 #[cfg(test)]

@@ -3,7 +3,7 @@
 use super::acknowledgements::Submission;
 use super::acquisition::{Acquisition, Skipped};
 use super::session::{CLOSE_EPOCH, InFlight, OPEN_EPOCH};
-use super::{AcknowledgeError, AcquireMode, PartitionId, ShareConsumer, ShareEvent, Source, rejection};
+use super::{AcknowledgeError, AcquireMode, PartitionId, ShareConsumer, ShareEvent, Source};
 use crate::admin::Refused;
 use crate::cluster::{Call, Failure, Outcome, Target};
 use crate::consumer::TopicPartition;
@@ -38,9 +38,11 @@ impl ShareConsumer {
                 let results = self.on_acknowledge(response);
                 return self.on_results(now, node, request, &results);
             }
-            Ok(Response::ShareFetch(response)) => Ok(rejection(response.error_code, response.error_message.as_ref())),
+            Ok(Response::ShareFetch(response)) => {
+                Ok(Refused::new(response.error_code, response.error_message.as_ref()))
+            }
             Ok(Response::ShareAcknowledge(response)) => {
-                Ok(rejection(response.error_code, response.error_message.as_ref()))
+                Ok(Refused::new(response.error_code, response.error_message.as_ref()))
             }
             // The request was not sent, so the session is intact.
             Err(Failure::Unsupported) if epoch != OPEN_EPOCH => {
@@ -124,7 +126,7 @@ impl ShareConsumer {
                 let Some(partition) = session.partitions.get(&id).cloned() else { continue };
                 let source = Source { node, session: session.id, partition: id };
                 let code = ErrorCode(data.acknowledge_error_code);
-                results.insert(id, rejection(code, data.acknowledge_error_message.as_ref()));
+                results.insert(id, Refused::new(code, data.acknowledge_error_message.as_ref()));
                 if data.error_code.is_ok() {
                     self.on_records(now, source, partition, data);
                 } else {
@@ -158,7 +160,7 @@ impl ShareConsumer {
 
     fn on_partition_error(&mut self, now: Instant, id: PartitionId, partition: &TopicPartition, data: &PartitionData) {
         self.back_off(now, id);
-        let error = rejection(data.error_code, data.error_message.as_ref());
+        let error = Refused::new(data.error_code, data.error_message.as_ref());
         match error.code {
             code if is_leader_error(code) => {
                 self.cluster.saw_epoch(partition, LeaderEpoch(data.current_leader.leader_epoch));
@@ -189,7 +191,7 @@ impl ShareConsumer {
         let results = response.responses.iter().flat_map(|topic| {
             topic.partitions.iter().map(|data| {
                 let id = (topic.topic_id, PartitionIndex(data.partition_index));
-                (id, rejection(data.error_code, data.error_message.as_ref()))
+                (id, Refused::new(data.error_code, data.error_message.as_ref()))
             })
         });
         results.collect()

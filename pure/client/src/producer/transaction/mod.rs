@@ -147,18 +147,17 @@ impl Transaction {
         if let Some(error) = &self.error {
             return Err(error.clone());
         }
-        let obstacle = match self.phase {
-            Phase::Ready(_) => None,
-            Phase::New | Phase::Initializing => Some("transactions are not initialized: await init_transactions first"),
-            Phase::Open => Some("a transaction is open: commit or abort it first"),
-            Phase::Ending(_) | Phase::Renewing(_) => {
-                Some("the previous transaction is still completing: await its commit or abort again")
+        let misuse = |message| Err(TransactionError::misuse(message));
+        match self.phase {
+            Phase::Ready(_) => self.phase = Phase::Open,
+            Phase::New | Phase::Initializing => {
+                return misuse("transactions are not initialized: await init_transactions first");
             }
-        };
-        if let Some(obstacle) = obstacle {
-            return Err(TransactionError::misuse(obstacle));
+            Phase::Open => return misuse("a transaction is open: commit or abort it first"),
+            Phase::Ending(_) | Phase::Renewing(_) => {
+                return misuse("the previous transaction is still completing: await its commit or abort again");
+            }
         }
-        self.phase = Phase::Open;
         let is_v2 = cluster.transaction_version() >= 2;
         let is_new = is_v2 != self.is_v2;
         self.is_v2 = is_v2;
@@ -172,24 +171,23 @@ impl Transaction {
         if let Some(error) = error {
             return Poll::Ready(Err(error.clone()));
         }
-        let obstacle = match self.phase {
-            Phase::Ending(in_progress) | Phase::Renewing(in_progress) if in_progress == ending => return Poll::Pending,
+        let misuse = |message| Poll::Ready(Err(TransactionError::misuse(message)));
+        match self.phase {
+            Phase::Ending(in_progress) | Phase::Renewing(in_progress) if in_progress == ending => {}
             // The commit has failed, so it can be aborted.
-            Phase::Ending(Ending::Commit) if self.error.is_some() => None,
-            Phase::Open => None,
+            Phase::Ending(Ending::Commit) if self.error.is_some() => self.phase = Phase::Ending(ending),
+            Phase::Open => self.phase = Phase::Ending(ending),
             Phase::Ready(Some(ended)) if ended == ending => {
                 self.phase = Phase::Ready(None);
                 return Poll::Ready(Ok(()));
             }
             Phase::Ending(_) | Phase::Renewing(_) => {
-                Some("cannot switch between commit and abort: await the call in progress")
+                return misuse("cannot switch between commit and abort: await the call in progress");
             }
-            Phase::New | Phase::Initializing | Phase::Ready(_) => Some("no transaction is open: begin one first"),
-        };
-        if let Some(obstacle) = obstacle {
-            return Poll::Ready(Err(TransactionError::misuse(obstacle)));
+            Phase::New | Phase::Initializing | Phase::Ready(_) => {
+                return misuse("no transaction is open: begin one first");
+            }
         }
-        self.phase = Phase::Ending(ending);
         Poll::Pending
     }
 

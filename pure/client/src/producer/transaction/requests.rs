@@ -33,18 +33,13 @@ impl Transaction {
             }
             _ => (Step::FindCoordinator, self.coordinator),
         };
-        let Some(node) = found else {
-            let (request, versions) = self.request(finder, &context);
-            self.in_flight = Some((context.cluster.call_in(context.now, Target::Any, request, versions), finder));
-            return;
-        };
+        let (step, target) = found.map_or((finder, Target::Any), |node| (step, Target::Coordinator(node)));
         let (request, versions) = self.request(step, &context);
         self.is_started |= matches!(step, Step::AddPartitions | Step::AddOffsets | Step::CommitOffsets);
         if step == Step::AddPartitions {
             self.adding = std::mem::take(&mut self.pending);
         }
-        self.in_flight =
-            Some((context.cluster.call_in(context.now, Target::Coordinator(node), request, versions), step));
+        self.in_flight = Some((context.cluster.call_in(context.now, target, request, versions), step));
     }
 
     fn request(&self, step: Step, context: &Context<'_>) -> (Request, Range) {

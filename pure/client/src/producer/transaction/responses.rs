@@ -89,7 +89,7 @@ impl Transaction {
     fn found(&mut self, context: Context<'_>, step: Step, response: &Response) {
         let Response::FindCoordinator(response) = response else { return };
         let Ok(node) = coordinator(response) else { return };
-        if !context.cluster.brokers().any(|broker| broker.node == node) {
+        if !context.cluster.has_broker(node) {
             context.cluster.refresh_soon(context.now);
             return self.back_off(context, ErrorCode::COORDINATOR_NOT_AVAILABLE);
         }

@@ -5,7 +5,7 @@ use crate::{LinkId, Options};
 use bytes::{Bytes, BytesMut};
 use record::{Builder, Template};
 use types::codec::Reader;
-use types::{Offset, Timestamp, Uuid};
+use types::{ErrorCode, Offset, Timestamp, Uuid};
 use wire::api_versions_response::ApiVersion;
 use wire::metadata_response::{MetadataResponseBroker, MetadataResponsePartition, MetadataResponseTopic};
 use wire::share_acknowledge_response::ShareAcknowledgeTopicResponse;

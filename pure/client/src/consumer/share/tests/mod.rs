@@ -8,7 +8,7 @@ use super::*;
 use bytes::Bytes;
 use fixture::{Fixture, LOCK_MS, acquired, batch};
 use record::{EndTransaction, Template};
-use types::{Offset, ProducerEpoch, ProducerId, Rng, Timestamp};
+use types::{ErrorCode, Offset, ProducerEpoch, ProducerId, Rng, Timestamp};
 use wire::share_fetch_response::PartitionData;
 
 const OK: ErrorCode = ErrorCode::NONE;
