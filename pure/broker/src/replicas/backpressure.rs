@@ -192,8 +192,7 @@ impl Replicas {
 
     fn waits_for(&self, directory: usize, delayed: &Delayed) -> bool {
         let leads = self.table.peek(delayed.partition).map(|replica| replica.is_leader());
-        leads == Some(delayed.request.is_some())
-            && self.table.get(delayed.partition).is_some_and(|entry| entry.directory() == directory)
+        leads == Some(delayed.request.is_some()) && self.table.directory(delayed.partition) == Some(directory)
     }
 
     fn release(&mut self, context: &mut Context, Delayed { partition, request, .. }: Delayed) {

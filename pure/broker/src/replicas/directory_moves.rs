@@ -92,7 +92,7 @@ impl Replicas {
     /// Resumes a move that an earlier run left unfinished, or deletes a copy that is of no use.
     pub(super) fn resume_move(&mut self, context: &mut Context, future: Future) {
         let (partition, to) = (future.stored.partition, future.stored.directory);
-        if self.table.get(partition).is_some_and(|entry| entry.directory() == to) {
+        if self.table.directory(partition) == Some(to) {
             remove_replica_dir(context, &self.directories, (to, &future.dir_name), partition);
         } else if self.directories.is_online(to) {
             let trust = self.directories[to].last_run.trust;
@@ -107,18 +107,22 @@ impl Replicas {
         let stage = if log.is_some() { Stage::Copying } else { Stage::Resumed };
         let moving = Box::new(Move { id, future, has_job: log.is_none(), log, stage });
         self.table.transition(partition, |state| match state {
-            State::Online(replica) => (State::Moving(replica, moving), ()),
+            State::Online(replica) => State::Moving(replica, moving),
             _ => unreachable!("only an online replica begins to move"),
         });
         id
     }
 
     fn stop_moving(&mut self, partition: TopicPartition) -> Option<Box<Move>> {
-        let stopped = self.table.transition(partition, |state| match state {
-            State::Moving(replica, moving) => (State::Online(replica), Some(moving)),
-            other => (other, None),
+        let mut stopped = None;
+        self.table.transition(partition, |state| match state {
+            State::Moving(replica, moving) => {
+                stopped = Some(moving);
+                State::Online(replica)
+            }
+            other => other,
         });
-        stopped.flatten()
+        stopped
     }
 
     /// Cancels a move that is not swapping, and deletes the copy if its directory is online.
@@ -268,7 +272,7 @@ impl Replicas {
             }
             Ok(Err(error)) => self.move_failed(context, partition, &error),
             Err(error) => {
-                let source = self.table.get(partition).map_or(METADATA_DIR, |entry| entry.directory());
+                let source = self.table.directory(partition).unwrap_or(METADATA_DIR);
                 self.cancel_move(context, partition);
                 self.disk_failed(context, source, &error.message);
             }
@@ -318,7 +322,7 @@ impl Replicas {
     }
 
     fn begin_swap(&mut self, context: &mut Context, partition: TopicPartition) {
-        let Some(from) = self.table.get(partition).map(|entry| entry.directory()) else { return };
+        let Some(from) = self.table.directory(partition) else { return };
         let Some((_, Move { id, future, log: Some(log), has_job, stage })) = self.table.moving(partition) else {
             return;
         };

@@ -27,7 +27,7 @@ const NAME_RETRY_MS: u64 = 20;
 impl Replicas {
     /// Gives a partition that is not hosted its first state. Only the first image has future replicas.
     pub(super) fn open_partition(&mut self, context: &mut Context, place: Placed, future: Option<Future>) {
-        let since = match self.table.get(place.partition).map(|entry| entry.state()) {
+        let since = match self.table.state(place.partition) {
             // It is opened when its old directory is gone.
             Some(State::Deleting) => return,
             Some(State::Waiting { since }) => *since,
@@ -186,7 +186,7 @@ impl Replicas {
     }
 
     fn begin_offline(&mut self, context: &mut Context, place: Placed, directory: usize, offline: Offline) {
-        log_offline(context, &place, offline.replica.offline_reason(), "");
+        log_offline(context, &place, offline.replica.offline_reason().unwrap_or_default(), "");
         self.table.insert(place.partition, place.topic, directory, State::Offline(Box::new(offline)));
         self.directories.preferred.remove(&place.partition);
         self.take_role(context, place.partition);
@@ -250,7 +250,7 @@ impl Replicas {
         partition: TopicPartition,
         opened: Result<Box<(Log, Report)>, log::Error>,
     ) {
-        if self.table.get(partition).is_some_and(|entry| matches!(entry.state(), State::Loading(_)))
+        if matches!(self.table.state(partition), Some(State::Loading(_)))
             && let Some((topic, _, State::Loading(loading))) = self.table.remove(partition)
         {
             let is_retry = loading.is_retry;
@@ -305,12 +305,7 @@ impl Replicas {
             Err(error) => {
                 let (reason, is_full) = (error.to_string(), matches!(error, log::Error::Full(_)));
                 if !(is_retry && is_full) {
-                    log_offline(
-                        context,
-                        &place,
-                        Some(&reason),
-                        if is_full { " until disk space is freed" } else { "" },
-                    );
+                    log_offline(context, &place, &reason, if is_full { " until disk space is freed" } else { "" });
                 }
                 let freshness = if stored.is_final() { Freshness::Unopened } else { Freshness::Running };
                 let cause = match error {
@@ -344,8 +339,7 @@ impl Replicas {
     /// Loads the replicas again whose cause may have passed.
     pub(super) fn reopen_partitions(&mut self, context: &mut Context) {
         let may_retry = |partition: &TopicPartition| {
-            let is_online =
-                self.table.get(*partition).is_some_and(|entry| self.directories.is_online(entry.directory()));
+            let is_online = self.table.directory(*partition).is_some_and(|at| self.directories.is_online(at));
             is_online && self.table.cause(*partition) == Some(Cause::Transient)
         };
         for partition in self.table.offline().iter().copied().filter(may_retry).collect::<Vec<_>>() {
@@ -370,7 +364,7 @@ impl Replicas {
                 offline.cause = Cause::Missing(next);
                 offline.stored.take_if(|_| next == Missing::GivenUp);
             }
-            (state, ())
+            state
         });
         self.events.extend((next == Missing::GivenUp).then_some(Event::AwaitsCheckpoint { partition, move_id: None }));
     }
@@ -398,7 +392,7 @@ impl Replicas {
         let Some(reason) = replica.offline_reason() else { return };
         let (place, directory) = (Placed { partition, topic: entry.topic().clone() }, entry.directory());
         let disk_failure = replica.has_disk_failed().then(|| reason.to_owned());
-        log_offline(context, &place, Some(reason), "");
+        log_offline(context, &place, reason, "");
         if replica.is_damaged() && can_repair(context) {
             self.close_for_repair(context, partition, Origin::Online);
         } else {
@@ -433,13 +427,13 @@ impl Replicas {
             let (future, replica) = match state {
                 State::Online(replica) => (None, replica),
                 State::Moving(replica, moving) => (Some(moving.suspend(&replica)), replica),
-                other => return (other, ()),
+                other => return other,
             };
             let stored = current_row(&replica, directory, &topic, partition);
             // The summary of a completed move describes its source.
             let stored =
                 stored.map(|row| CheckpointRow { summary: row.summary.filter(|_| cause != Cause::Transient), ..row });
-            (State::Offline(Box::new(Offline { replica, cause, stored, future })), ())
+            State::Offline(Box::new(Offline { replica, cause, stored, future }))
         });
         self.repairs.forget_scrubs(partition);
         self.assignments.consider(context, (&self.directories, &self.table), partition);
@@ -472,7 +466,7 @@ impl Replicas {
 
     /// Does nothing if the replica's directory is online.
     pub(super) fn take_offline_with_directory(&mut self, context: &Context, partition: TopicPartition) {
-        let directory = self.table.get(partition).map(|entry| entry.directory());
+        let directory = self.table.directory(partition);
         let Some(directory) = directory.filter(|directory| !self.directories.is_online(*directory)) else { return };
         let Some(replica) = self.table.replica(partition) else { return };
         replica.go_offline(format!("log directory {} is offline", self.directories[directory].path));
@@ -527,7 +521,7 @@ impl Replicas {
 
     /// Removes the directory of a dropped partition once no job refers to its files. The partition may have returned meanwhile.
     pub(crate) fn finish_deletion(&mut self, context: &mut Context, partition: TopicPartition) {
-        if self.table.get(partition).is_some_and(|entry| matches!(entry.state(), State::Deleting))
+        if matches!(self.table.state(partition), Some(State::Deleting))
             && !context.has_running_job(partition)
             && let Some((topic, directory, _)) = self.table.remove(partition)
         {
@@ -545,7 +539,7 @@ fn open_replica(context: &Context, mut log: Log, high_watermark: Offset) -> Box<
     replica
 }
 
-fn log_offline(context: &mut Context, Placed { partition, topic }: &Placed, reason: Option<&str>, until: &str) {
-    let text = format!("{topic}-{} is offline{until}: {}", partition.partition, reason.unwrap_or_default());
+fn log_offline(context: &mut Context, Placed { partition, topic }: &Placed, reason: &str, until: &str) {
+    let text = format!("{topic}-{} is offline{until}: {reason}", partition.partition);
     context.log_about(LogFields::partition(topic.clone(), partition.partition), Level::Error, text);
 }

@@ -127,7 +127,7 @@ impl Replicas {
 
     /// Whether the row describes a log that is synced and that nothing will change.
     fn is_final(&self, context: &Context, row: &CheckpointRow) -> bool {
-        let Some(State::Online(replica)) = self.table.get(row.partition).map(|entry| entry.state()) else {
+        let Some(State::Online(replica)) = self.table.state(row.partition) else {
             return false;
         };
         let is_synced = replica.log().is_some_and(|log| log.synced_offset() >= log.end_offset());

@@ -98,15 +98,13 @@ impl Table {
         Some((entry.topic, entry.directory, entry.state))
     }
 
-    /// Replaces a state with the one that `next` returns beside its result. `None` if there is no entry.
-    pub fn transition<T>(&mut self, partition: TopicPartition, next: impl FnOnce(State) -> (State, T)) -> Option<T> {
-        let entry = self.entries.get_mut(partition)?;
+    /// Replaces a state with the one that `next` returns. Does nothing if there is no entry.
+    pub fn transition(&mut self, partition: TopicPartition, next: impl FnOnce(State) -> State) {
+        let Some(entry) = self.entries.get_mut(partition) else { return };
         self.index.update(partition, entry, false);
-        let (state, result) = next(std::mem::replace(&mut entry.state, State::Deleting));
-        entry.state = state;
+        entry.state = next(std::mem::replace(&mut entry.state, State::Deleting));
         self.index.update(partition, entry, true);
         self.schedule.activate(partition, &mut entry.activity);
-        Some(result)
     }
 
     pub fn set_directory(&mut self, partition: TopicPartition, directory: usize) {
@@ -120,6 +118,14 @@ impl Table {
     /// In any state.
     pub fn get(&self, partition: TopicPartition) -> Option<&Entry> {
         self.entries.get(partition)
+    }
+
+    pub fn state(&self, partition: TopicPartition) -> Option<&State> {
+        self.get(partition).map(Entry::state)
+    }
+
+    pub fn directory(&self, partition: TopicPartition) -> Option<usize> {
+        self.get(partition).map(Entry::directory)
     }
 
     pub fn hosted(&self, partition: TopicPartition) -> Option<&Entry> {
@@ -201,7 +207,7 @@ impl Table {
     }
 
     pub fn peek_repair(&self, partition: TopicPartition) -> Option<&Repair> {
-        match self.get(partition)?.state() {
+        match self.state(partition)? {
             State::Repairing(_, repair) => Some(repair),
             State::Loading(loading) => loading.repair.as_deref(),
             State::Waiting { .. } | State::Online(_) | State::Moving(..) | State::Offline(_) | State::Deleting => None,

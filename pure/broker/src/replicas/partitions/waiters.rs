@@ -136,7 +136,7 @@ impl Replicas {
     ) -> Poll<Outcome> {
         let leader = self.table.leader(partition);
         let Some((durable, replica)) = leader.and_then(|it| Some((it.log()?.durable_start_offset(), it))) else {
-            return Ready(Outcome::refused(ErrorCode::NOT_LEADER_OR_FOLLOWER, ""));
+            return super::not_leader();
         };
         if durable >= start {
             return Ready(listed);

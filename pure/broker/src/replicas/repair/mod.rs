@@ -117,7 +117,7 @@ impl Replicas {
         origin: Origin,
         earlier: Option<Box<Repair>>,
     ) {
-        let Some(State::Offline(offline)) = self.table.get(partition).map(|entry| entry.state()) else { return };
+        let Some(State::Offline(offline)) = self.table.state(partition) else { return };
         let Some(row) = offline.stored.as_ref().filter(|_| offline.cause == Cause::Damaged) else { return };
         let now = context.now.at;
         context.metrics.repairs.findings += u64::from(earlier.is_none());
@@ -142,8 +142,8 @@ impl Replicas {
             waits_for: None,
         });
         self.table.transition(partition, |state| match state {
-            State::Offline(offline) => (State::Repairing(offline, repair), ()),
-            other => (other, ()),
+            State::Offline(offline) => State::Repairing(offline, repair),
+            other => other,
         });
         self.repairs.reconsider(partition);
     }
@@ -330,12 +330,10 @@ impl Replicas {
         if !error.is_fatal() {
             return;
         }
-        let directory = self.table.get(partition).map(|entry| entry.directory());
+        let directory = self.table.directory(partition);
         self.table.transition(partition, |state| match state {
-            State::Repairing(offline, _) => {
-                (State::Offline(Box::new(Offline { cause: Cause::Unrecovered, ..*offline })), ())
-            }
-            other => (other, ()),
+            State::Repairing(offline, _) => State::Offline(Box::new(Offline { cause: Cause::Unrecovered, ..*offline })),
+            other => other,
         });
         if let Some(directory) = directory.filter(|_| error.is_of_disk()) {
             self.disk_failed(context, directory, &error.to_string());
@@ -394,13 +392,12 @@ impl Replicas {
         let entry = self.table.hosted(partition).filter(|entry| self.directories.is_online(entry.directory()));
         let plan = self.table.peek_repair(partition).map(|repair| &repair.plan);
         let entry = entry.filter(|_| !plan.is_some_and(Plan::may_be_foreign) && !self.table.is_held(partition));
-        let Some(entry) = entry.filter(|entry| entry.state().replica().is_some()) else {
+        let Some((entry, replica)) = entry.zip(self.table.peek(partition)) else {
             return Ready(Outcome::refused(ErrorCode::REPLICA_NOT_AVAILABLE, ""));
         };
         let [row, _] = entry.rows(partition);
         let name = replica_dirs::name(entry.topic(), partition.partition);
         let is_final = row.as_ref().is_some_and(CheckpointRow::is_final);
-        let replica = entry.state().replica();
         let job = Salvage {
             disk: self.directories.disk(entry.directory()).clone(),
             identity: Identity { folder: name.into(), topic: partition.topic },
@@ -410,10 +407,10 @@ impl Replicas {
                 || self.repairs.unreadable.contains_key(&partition),
             epochs: match plan.and_then(|plan| plan.survey.as_ref()) {
                 Some(survey) => survey.known_epochs(),
-                None => replica.and_then(|it| Some(it.log()?.known_epochs())).unwrap_or_default(),
+                None => replica.log().map(log::Log::known_epochs).unwrap_or_default(),
             },
             fingerprints: row
-                .filter(|row| row.is_final() || replica.is_some_and(|it| it.summary().is_some()))
+                .filter(|row| row.is_final() || replica.summary().is_some())
                 .map(|row| row.segments)
                 .unwrap_or_default(),
             wanted,

@@ -253,6 +253,7 @@ impl Plan {
         };
         let is_given_up = survey.epochs().last().is_some_and(|(epoch, _)| *epoch < state.unclean_epoch);
         let committed = survey.last_committed(committed_offset).filter(|_| !is_given_up);
+        let scrub = |from| PeerRequestKind::Scrub(ScrubRequest { max_age_ms: now.ms_since(self.since), from });
         let (request, kind) = match (self.round.leader, survey.last_batch().filter(|_| is_whole)) {
             // The leader may have them only in the bucket.
             (Leader::Incomplete, _)
@@ -265,8 +266,7 @@ impl Plan {
             // Or its copy of them is damaged, and it does not know yet.
             (Leader::Incomplete, _) => {
                 let from = committed.map_or(Offset::ZERO, |wanted| wanted.offsets.start);
-                let scrub = ScrubRequest { max_age_ms: now.ms_since(self.since), from };
-                (Request::ScrubIncomplete, PeerRequestKind::Scrub(scrub))
+                (Request::ScrubIncomplete, scrub(from))
             }
             (Leader::Lacking, _) => return Next::Wait("its leader lacks committed records that it has"),
             (Leader::Unavailable, _) => return Next::Wait("it waits for the leader"),
@@ -276,10 +276,7 @@ impl Plan {
             (Leader::Unknown | Leader::Differs, _) if let Some(wanted) = committed => {
                 (Request::Committed(leader, wanted.clone()), PeerRequestKind::Read(wanted))
             }
-            _ => (
-                Request::Scrub(leader),
-                PeerRequestKind::Scrub(ScrubRequest { max_age_ms: now.ms_since(self.since), from: Offset::ZERO }),
-            ),
+            _ => (Request::Scrub(leader), scrub(Offset::ZERO)),
         };
         self.round.sent = Some(request);
         Next::Send(leader, kind)
