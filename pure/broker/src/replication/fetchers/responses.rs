@@ -80,12 +80,12 @@ impl Replication {
             return self.pause_part(context, leader, partition, RETRY_MS);
         }
         // Local retention may have moved the log start offset meanwhile, which does not invalidate the response.
-        let is_current = |(position, requested): (FetchPosition, FetchPosition)| {
-            FetchPosition { log_start_offset: requested.log_start_offset, ..position } == requested
+        let is_current = |requested: &FetchPosition| {
+            position.map(|it| FetchPosition { log_start_offset: requested.log_start_offset, ..it }) == Some(*requested)
         };
-        if !position.zip(requested).is_some_and(is_current) {
+        let Some(requested) = requested.filter(is_current) else {
             return self.discard_response(leader, partition, data.error_code);
-        }
+        };
         match data.error_code {
             ErrorCode::NONE => {}
             ErrorCode::OFFSET_OUT_OF_RANGE | ErrorCode::OFFSET_MOVED_TO_TIERED_STORAGE => {
@@ -96,16 +96,15 @@ impl Replication {
         }
         let diverging = &data.diverging_epoch;
         if diverging.epoch >= 0 || diverging.end_offset >= 0 {
-            let (epoch, end) = (LeaderEpoch(diverging.epoch), Offset(diverging.end_offset));
-            let leader_epoch = requested.map_or(LeaderEpoch::NONE, |requested| requested.leader_epoch);
-            let truncated = replica.diverged(now, &Divergence { leader_epoch, epoch, end_offset: end });
+            let (epoch, end_offset) = (LeaderEpoch(diverging.epoch), Offset(diverging.end_offset));
+            let truncated =
+                replica.diverged(now, &Divergence { leader_epoch: requested.leader_epoch, epoch, end_offset });
             return self.on_truncated(context, replicas, leader, partition, truncated);
         }
         let records = match data.records {
             Some(Records::Bytes(bytes)) => bytes,
             Some(Records::External { .. }) | None => bytes::Bytes::new(),
         };
-        let Some(requested) = requested else { return };
         let is_being_added = part.is_being_added && super::is_being_added(context, partition);
         let purged = data.unknown_tagged_fields.iter().find(|(tag, _)| *tag == PURGED_TAG);
         if let Some(purged) = purged.and_then(|(_, value)| Some(Offset(i64::from_be_bytes(*value.first_chunk()?)))) {
