@@ -30,6 +30,7 @@ const ROUND_US_MAX: u64 = 5_000_000;
 /// How far rounds may be ahead of the pace. After a quiet time, the next ones do not wait.
 const BURST_US: u64 = 500_000;
 
+#[derive(Default)]
 pub(crate) struct Checkpoints {
     /// By online directory. Empty on other shards.
     writers: BTreeMap<usize, Writer>,
@@ -50,9 +51,10 @@ pub(crate) struct Checkpoints {
 }
 
 /// When the next round is needed.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
 enum Need {
     Never,
+    #[default]
     AtInterval,
     /// As soon as the pace allows.
     Paced,
@@ -88,18 +90,7 @@ impl Checkpoints {
             let (disk, header) = (directory.disk.clone().filter(|_| me == ShardId(0))?, directory.header.clone());
             Some((at, Writer { disk, stored_joining: header.joining, header, ended: 0, running: None, next: None }))
         };
-        Checkpoints {
-            writers: directories.iter().enumerate().filter_map(writer).collect(),
-            format: None,
-            need: Need::AtInterval,
-            round: 0,
-            is_gathering: false,
-            early_at: None,
-            booked_until: Instant(0),
-            waiters: Vec::new(),
-            recovered_shards: 0,
-            closed: Closed::default(),
-        }
+        Checkpoints { writers: directories.iter().enumerate().filter_map(writer).collect(), ..Checkpoints::default() }
     }
 
     /// Follows the upgrade gate. Call it with every image.

@@ -168,10 +168,7 @@ impl Backups {
 
     pub fn set_timer(&self, context: &mut Context) {
         if self.storage.is_some() {
-            context.set_timer(
-                context.now.at.plus_ms(context.remote_tuning().backup_interval_ms().min(CHECK_MS)),
-                Deadline::Backup,
-            );
+            context.set_timer_in(context.remote_tuning().backup_interval_ms().min(CHECK_MS), Deadline::Backup);
         }
     }
 
@@ -264,7 +261,9 @@ impl Backups {
         let url = metadata::remote_storage::URL;
         // A former controller's failure stays in the metadata until a backup succeeds.
         let failing = context.image.failing_backup_node().filter(|node| self.controller == Some(*node));
-        match (&self.storage, self.active.as_ref().and_then(|active| active.failure.as_ref())) {
+        let own_failure = self.active.as_ref().and_then(|active| active.failure.clone());
+        let failure = own_failure.or_else(|| failing.map(|node| format!("see the log of controller {node}")));
+        match (&self.storage, failure) {
             (None, _) if context.image.owns_tiered_topics() => {
                 note("remote_storage_off", format!("the cluster has tiered topics, but this node has no {url}"))
             }
@@ -295,13 +294,6 @@ impl Backups {
             ),
             (Some(_), Some(failure)) => {
                 note("remote_backup_failing", format!("the metadata is not backed up: {failure}"))
-            }
-            (Some(_), None) if failing.is_some() => {
-                let node = failing?;
-                note(
-                    "remote_backup_failing",
-                    format!("the metadata is not backed up: see the log of controller {node}"),
-                )
             }
             (Some(_), None) if self.unclaimed_since.is_some_and(|at| context.now.at.ms_since(at) >= UNCLAIMED_MS) => {
                 let effect = if context.image.has_used_bucket() {

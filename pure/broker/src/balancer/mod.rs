@@ -50,6 +50,7 @@ pub(crate) enum Action {
     ChangeVoters(quorum::Call),
 }
 
+#[derive(Default)]
 pub(crate) struct Balancer {
     pub epoch: LeaderEpoch,
     warm_at: Instant,
@@ -94,9 +95,10 @@ struct Preconditions {
     gone: BTreeSet<Absent>,
 }
 
-#[derive(Clone, Copy, PartialEq, Eq)]
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
 enum Planning {
     /// The plan is stale.
+    #[default]
     Needed,
     Running {
         is_stale: bool,
@@ -138,19 +140,10 @@ impl Balancer {
         Balancer {
             epoch,
             warm_at: now.plus_ms(WARM_UP_MS),
-            reports: BTreeMap::new(),
-            absent_since: BTreeMap::new(),
             restarted_at: now,
             moved_at: now,
-            preconditions: None,
-            planning: Planning::Needed,
-            plan: Plan::default(),
-            progress: Progress::default(),
-            move_obstacle: None,
-            voter_obstacle: None,
-            leaving_voter: None,
             voters_due_at: Some(now),
-            is_acting: false,
+            ..Balancer::default()
         }
     }
 
