@@ -2,11 +2,10 @@
 //!
 //! The survivor may not have seen the last decisions of the lost majority, so every counter that must never repeat skips ahead.
 
-use crate::log_dir::{MetaProperties, Overview, has_metadata_log};
+use crate::log_dir::{MetaProperties, has_metadata_log};
+use crate::takeover::{image_of, read_properties, set_next_producer_id};
 use log::{Disk, DynDisk};
-use metadata::{
-    FeatureLevelRecord, Image, PartitionRecord, ProducerIdsRecord, Record, backup_history, upgrade, wire_version,
-};
+use metadata::{FeatureLevelRecord, Image, PartitionRecord, Record, backup_history, upgrade, wire_version};
 use quorum::{Endpoint, SnapshotId, Stored, Voter};
 use std::collections::BTreeSet;
 use std::marker::PhantomData;
@@ -64,7 +63,7 @@ impl<D: Disk> Recovery<D> {
         };
         let (cluster_id, node, directory) = identity(disk)?;
         let stored = quorum::read_stored(disk, listener)?;
-        let image = crate::takeover::image_of(stored.records.clone())?;
+        let image = image_of(stored.records.clone())?;
         if image.features().next().is_none() {
             return Err(format!(
                 "the metadata log in {} is empty: recover a node that kept its disk",
@@ -126,19 +125,16 @@ pub(crate) fn unknown_endpoint() -> Endpoint {
 }
 
 pub(crate) fn identity(disk: &DynDisk) -> Result<(String, NodeId, Uuid), String> {
-    let overview = Overview::read(disk).map_err(|error| error.message)?;
-    let properties = overview.require_properties()?;
+    let properties = read_properties(disk)?;
     match (properties.cluster_id(), properties.node_id(), properties.directory_id()) {
         (Some(cluster), Some(node), Some(directory)) => Ok((cluster.to_owned(), node, directory)),
-        _ => Err(format!("{} lacks cluster.id, node.id or directory.id", overview.path(MetaProperties::FILE))),
+        _ => Err(format!("{} lacks cluster.id, node.id or directory.id", disk.describe(MetaProperties::FILE))),
     }
 }
 
 /// The records of the recovered cluster, in which every broker is fenced and leaders are elected as brokers register.
 fn recovered(image: &Image, node: NodeId, lost: &BTreeSet<NodeId>) -> (Vec<Record>, Vec<(String, PartitionFate)>) {
-    // An unfinished metadata transaction is aborted.
-    let decided = |record: &Record| !matches!(record, Record::BeginTransaction(_));
-    let mut records: Vec<Record> = image.snapshot().into_iter().take_while(decided).collect();
+    let mut records: Vec<Record> = decided_records(image).collect();
     let mut partitions = Vec::new();
     for record in &mut records {
         if let Record::RegisterBroker(broker) = record {
@@ -161,16 +157,14 @@ fn recovered(image: &Image, node: NodeId, lost: &BTreeSet<NodeId>) -> (Vec<Recor
     (records, partitions)
 }
 
+/// An unfinished metadata transaction is aborted.
+pub(crate) fn decided_records(image: &Image) -> impl Iterator<Item = Record> {
+    image.snapshot().into_iter().take_while(|record| !matches!(record, Record::BeginTransaction(_)))
+}
+
 /// Skips the producer ids that the lost metadata may have handed out, and makes the quorum dynamic.
 pub(crate) fn skip_ahead(next_known: ProducerId, records: &mut Vec<Record>) {
-    records.retain(|record| !matches!(record, Record::ProducerIds(_)));
-    let next_producer_id = next_known.0.saturating_add(SKIPPED_PRODUCER_IDS);
-    records.push(Record::ProducerIds(ProducerIdsRecord {
-        broker_id: -1,
-        broker_epoch: -1,
-        next_producer_id,
-        ..Default::default()
-    }));
+    set_next_producer_id(records, next_known.0.saturating_add(SKIPPED_PRODUCER_IDS));
     // The log names the voters from here on.
     let name = Text::from_static("kraft.version");
     records.push(Record::FeatureLevel(FeatureLevelRecord { name, feature_level: 1, ..Default::default() }));

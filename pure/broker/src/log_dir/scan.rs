@@ -40,10 +40,6 @@ impl Overview {
     pub fn path(&self, name: &str) -> String {
         self.disk.describe(name)
     }
-
-    pub fn require_properties(&self) -> Result<&MetaProperties, String> {
-        self.properties.as_ref().ok_or_else(|| format!("{} is missing", self.path(MetaProperties::FILE)))
-    }
 }
 
 pub(crate) fn has_metadata_log(disk: &DynDisk) -> bool {
@@ -64,7 +60,7 @@ pub(crate) struct Scan {
 }
 
 /// A replica's directory. One that cannot be read is left to its own recovery, which reports the error.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(super) struct ReplicaDir {
     pub name: String,
     pub topic: Text,
@@ -150,16 +146,7 @@ impl Scan {
 impl ReplicaDir {
     fn named(name: String) -> Option<ReplicaDir> {
         let (topic, index) = replica_dirs::parse(&name).or_else(|| replica_dirs::parse_future(&name))?;
-        Some(ReplicaDir {
-            topic: Text::from(topic),
-            index,
-            name,
-            topic_id: None,
-            lacks_topic_id: false,
-            is_log: false,
-            is_created_by_kafka: false,
-            has_padded_indexes: false,
-        })
+        Some(ReplicaDir { topic: Text::from(topic), index, name, ..ReplicaDir::default() })
     }
 
     fn inspect(&mut self, disk: &DynDisk, may_be_kafka: bool) {

@@ -317,12 +317,7 @@ impl Restore {
 
     #[must_use]
     pub fn partitions(&self) -> Vec<TopicPartition> {
-        let all = |topic: &Arc<Topic>| {
-            let id = topic.id;
-            (0..topic.partition_count())
-                .map(move |index| TopicPartition { topic: id, partition: PartitionIndex(index) })
-        };
-        self.topics().flat_map(all).collect()
+        self.topics().flat_map(|topic| partitions_of(topic.id, topic.partition_count())).collect()
     }
 
     /// The brokers that must be started, because they get replicas.
@@ -423,6 +418,19 @@ fn choose_cluster(bucket: &dyn Bucket, wanted: Option<&str>) -> Result<String, S
             Err(format!("{url} has backups of several clusters; choose one with --cluster-id: {}", found.join(", ")))
         }
     }
+}
+
+/// `None` if the backup is damaged or gone.
+fn read_intact(bucket: &dyn Bucket, key: &str) -> Result<Option<Backup>, String> {
+    match Backup::read(bucket, key) {
+        Ok(backup) => Ok(Some(backup)),
+        Err(error) if matches!(error.kind, ErrorKind::Corrupt | ErrorKind::NotFound) => Ok(None),
+        Err(error) => Err(error.message),
+    }
+}
+
+fn partitions_of(topic: TopicId, count: i32) -> impl Iterator<Item = TopicPartition> {
+    (0..count).map(move |index| TopicPartition { topic, partition: PartitionIndex(index) })
 }
 
 fn is_unconfirmed(image: &Image) -> bool {

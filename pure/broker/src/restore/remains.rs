@@ -1,9 +1,9 @@
 //! What deleting objects leaves of purged records: noncurrent versions, and the records in segments that are still needed.
 
-use super::{Restore, StoredTopic, TopicState};
+use super::{Restore, StoredTopic, TopicState, partitions_of};
 use remote::offline::{Plan, Retained};
 use remote::versions::{self, Eraser, Erasure};
-use types::{PartitionIndex, TopicId, TopicPartition};
+use types::TopicId;
 
 #[derive(Clone, Debug, Default)]
 pub struct Remains {
@@ -48,8 +48,7 @@ impl Restore {
         });
         if topic.state == TopicState::Live {
             // One at a time, because each may hold all its keys in memory.
-            for index in 0..topic.partition_count {
-                let partition = TopicPartition { topic: topic.id, partition: PartitionIndex(index) };
+            for partition in partitions_of(topic.id, topic.partition_count) {
                 let target = self.stored_target(topic, partition);
                 partitions.push(self.with_objects(partition, |objects| {
                     eraser.iter_mut().try_for_each(|it| it.erase_removed(objects, &Plan::read(objects, target)?))?;

@@ -5,7 +5,7 @@
 //! original and of every earlier restore.
 
 use super::{PartitionReport, Restore};
-use crate::recovery::skip_ahead;
+use crate::recovery::{decided_records, skip_ahead};
 use metadata::config::{METADATA_HOME, RETENTION_PAUSED, ResourceKind};
 use metadata::{PartitionRecord, Record, backup_history, config_record, remote_storage};
 use std::collections::{BTreeMap, BTreeSet};
@@ -23,10 +23,7 @@ pub(super) fn records(
         partitions.entry(report.partition.topic).or_default().push(partition(restore, report, number));
     }
     let mut records = Vec::new();
-    // An unfinished metadata transaction is aborted.
-    for record in
-        restore.image.snapshot().into_iter().take_while(|record| !matches!(record, Record::BeginTransaction(_)))
-    {
+    for record in decided_records(&restore.image) {
         match &record {
             Record::Topic(topic) => records.extend(
                 partitions.remove(&topic.topic_id).into_iter().flat_map(|own| [record.clone()].into_iter().chain(own)),

@@ -1,11 +1,11 @@
 //! What the backups after the restored one show of the recoveries and restores since then.
 
+use super::read_intact;
 use crate::recovery::SKIPPED_PRODUCER_IDS;
 use crate::takeover::image_of;
 use metadata::Image;
 use metadata::backup_history::FORK_OFFSETS;
-use remote::cluster::Backup;
-use remote::{Bucket, ErrorKind};
+use remote::Bucket;
 use types::ProducerId;
 
 pub(super) struct Successors {
@@ -31,7 +31,8 @@ impl Successors {
             if lineage_end(*offset) > last_read {
                 continue;
             }
-            let Some(successor) = read_image(bucket, key)? else { continue };
+            let Some(backup) = read_intact(bucket, key)? else { continue };
+            let Ok(successor) = image_of(backup.records) else { continue };
             last_read = *offset;
             found.known_offset = found.known_offset.max(*offset);
             found.next_producer_id = found.next_producer_id.max(successor.next_producer_id());
@@ -46,15 +47,6 @@ impl Successors {
     pub fn next_producer_id(&self, newest_offset: i64) -> ProducerId {
         let unknown_forks = lineage_end(newest_offset.saturating_sub(self.known_offset)) / FORK_OFFSETS;
         ProducerId(self.next_producer_id.0.saturating_add(unknown_forks.saturating_mul(SKIPPED_PRODUCER_IDS)))
-    }
-}
-
-/// `None` if the backup is damaged or gone.
-fn read_image(bucket: &dyn Bucket, key: &str) -> Result<Option<Image>, String> {
-    match Backup::read(bucket, key) {
-        Ok(backup) => Ok(image_of(backup.records).ok()),
-        Err(error) if matches!(error.kind, ErrorKind::Corrupt | ErrorKind::NotFound) => Ok(None),
-        Err(error) => Err(error.message),
     }
 }
 

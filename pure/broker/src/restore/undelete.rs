@@ -3,14 +3,13 @@
 //! The caller then creates the topic with the pseudo config `vltava.remote.topic.id`. Its partitions start as after an
 //! unclean election, so their leaders adopt the copied records.
 
-use super::{Damage, Restore};
+use super::{Damage, Restore, partitions_of, read_intact};
 use crate::takeover::image_of;
 use metadata::backup_history::FORK_OFFSETS;
 use metadata::config::Resource;
 use metadata::{Image, names};
-use remote::cluster::{self, Backup};
 use remote::offline::{self, Copied, CopySource, Objects, Piece, Plan, STAGED, Target};
-use remote::{ErrorKind, Inventory, PartitionKeys};
+use remote::{Inventory, PartitionKeys, cluster};
 use std::collections::BTreeMap;
 use std::ops::Range;
 use types::{Offset, PartitionIndex, Text, Timestamp, TopicId, TopicPartition};
@@ -132,16 +131,9 @@ impl Restore {
             _ if self.image.topic(id).is_some() => self.describe(id, TopicState::Live, &self.image, &self.inventory),
             None => self.describe(id, TopicState::Unknown, &self.image, &self.inventory),
             Some(key) => {
-                let backup = match Backup::read(&*self.bucket, key) {
-                    Err(error) if matches!(error.kind, ErrorKind::Corrupt | ErrorKind::NotFound) => Backup::default(),
-                    read => read.map_err(|error| error.message)?,
-                };
-                self.describe(
-                    id,
-                    TopicState::Deleted { at: cluster::created_at(key) },
-                    &image_of(backup.records)?,
-                    &backup.inventory,
-                )
+                let backup = read_intact(&*self.bucket, key)?.unwrap_or_default();
+                let state = TopicState::Deleted { at: cluster::created_at(key) };
+                self.describe(id, state, &image_of(backup.records)?, &backup.inventory)
             }
         };
         let stored = |id: &TopicId| match describe(id)? {
@@ -243,10 +235,7 @@ impl Restore {
         topic: &StoredTopic,
         work: impl Fn(TopicPartition, Objects<'_>) -> remote::Result<T> + Sync,
     ) -> Result<Vec<T>, String> {
-        let all = Vec::from_iter(
-            (0..topic.partition_count)
-                .map(|index| TopicPartition { topic: topic.id, partition: PartitionIndex(index) }),
-        );
+        let all = Vec::from_iter(partitions_of(topic.id, topic.partition_count));
         self.options.parallel.map(&all, |it| self.with_objects(*it, |objects| work(*it, objects))).into_iter().collect()
     }
 

@@ -23,7 +23,7 @@ pub use tiered::{check_tiered_topics, has_used_bucket};
 use crate::log_dir::{MetaProperties, Overview, Shutdown, has_metadata_log};
 use bytes::Bytes;
 use log::{Disk, DynDisk};
-use metadata::{Image, Record};
+use metadata::{Image, ProducerIdsRecord, Record};
 
 /// Which broker last shut down cleanly.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -35,8 +35,9 @@ pub enum LastUser {
     Crashed,
 }
 
-fn read_properties(disk: &DynDisk) -> Result<MetaProperties, String> {
-    Overview::read(disk).map_err(|error| error.message)?.require_properties().cloned()
+pub(crate) fn read_properties(disk: &DynDisk) -> Result<MetaProperties, String> {
+    let overview = Overview::read(disk).map_err(|error| error.message)?;
+    overview.properties.ok_or_else(|| format!("{} is missing", disk.describe(MetaProperties::FILE)))
 }
 
 /// Whether a node has the metadata of its cluster here.
@@ -71,6 +72,12 @@ fn build_image(records: &[Record]) -> Result<Image, String> {
     let mut image = Image::default();
     image.apply_all(records).map_err(|error| error.to_string())?;
     Ok(image)
+}
+
+pub(crate) fn set_next_producer_id(records: &mut Vec<Record>, next_producer_id: i64) {
+    records.retain(|record| !matches!(record, Record::ProducerIds(_)));
+    let ids = ProducerIdsRecord { broker_id: -1, broker_epoch: -1, next_producer_id, ..Default::default() };
+    records.push(Record::ProducerIds(ids));
 }
 
 #[cfg(test)]

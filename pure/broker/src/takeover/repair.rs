@@ -1,12 +1,12 @@
 //! Plans the repair of a ZooKeeper that has lost metadata: from a broker's local copy, or, if a release that kept no copy has left a
 //! gap in the log, from the znodes in Kafka's layout. Writes nothing.
 
-use super::{LastUser, build_image, image_of, last_user};
+use super::{LastUser, build_image, image_of, last_user, set_next_producer_id};
 use crate::membership::metadata_store::local_copy;
 use bytes::Bytes;
 use log::DynDisk;
 use metadata::config::ResourceKind;
-use metadata::{Image, ProducerIdsRecord, Record, wire_version, zookeeper};
+use metadata::{Image, Record, wire_version, zookeeper};
 use std::collections::BTreeSet;
 use types::{NodeId, Offset};
 use zookeeper_log::repair::{LogState, Rewrite, contains, has_kafka_broker, put, rewrite};
@@ -255,7 +255,6 @@ fn salvage(tree: &Tree, log: &LogState, current: &Image) -> Result<Image, String
 
 fn with_margins(image: &Image) -> Vec<Bytes> {
     let mut records = image.snapshot();
-    records.retain(|record| !matches!(record, Record::ProducerIds(_)));
     for record in &mut records {
         if let Record::Partition(partition) = record {
             partition.leader_epoch = partition.leader_epoch.saturating_add(EPOCH_MARGIN);
@@ -265,8 +264,6 @@ fn with_margins(image: &Image) -> Vec<Bytes> {
             }
         }
     }
-    let next_producer_id = image.next_producer_id().0.saturating_add(PRODUCER_ID_MARGIN);
-    let ids = ProducerIdsRecord { broker_id: -1, broker_epoch: -1, next_producer_id, ..Default::default() };
-    records.push(Record::ProducerIds(ids));
+    set_next_producer_id(&mut records, image.next_producer_id().0.saturating_add(PRODUCER_ID_MARGIN));
     records.iter().map(|record| record.encode(wire_version(record))).collect()
 }
