@@ -71,7 +71,7 @@ impl Rule {
 }
 
 fn is_true(set: &Overrides, name: &str) -> bool {
-    set.get(name).is_some_and(|value| value.trim().eq_ignore_ascii_case("true"))
+    set.get(name).is_some_and(|value| crate::remote_storage::is_true(value))
 }
 
 /// Refuses validation on a topic that brokers or the registry write to, whose records have no schema.

@@ -237,7 +237,11 @@ impl Broker {
     }
 
     pub(crate) fn feature_max(&self, feature: &str) -> Option<i16> {
-        self.features.iter().find(|(name, ..)| name == feature).map(|(_, _, max)| *max)
+        self.feature_range(feature).map(|(_, max)| max)
+    }
+
+    pub(crate) fn feature_range(&self, feature: &str) -> Option<(i16, i16)> {
+        self.features.iter().find(|(name, ..)| name == feature).map(|(_, min, max)| (*min, *max))
     }
 }
 

@@ -18,12 +18,10 @@ pub(super) fn wanted(image: &Image, topic: TopicId) -> usize {
 /// Notes the racks that these moves give up.
 pub(crate) fn on_moves<'a>(image: &Image, moves: impl Iterator<Item = &'a Planned>) -> Vec<Record> {
     let mut lost = BTreeMap::<TopicId, usize>::new();
-    for Planned { step, replicas } in moves {
-        let target: Vec<NodeId> =
-            replicas.iter().map(|node| if *node == step.from { step.to } else { *node }).collect();
-        let before = count(image, replicas);
-        if count(image, &target) < before {
-            let most = lost.entry(step.partition.topic).or_default();
+    for planned in moves {
+        let before = count(image, &planned.replicas);
+        if count(image, &planned.target()) < before {
+            let most = lost.entry(planned.step.partition.topic).or_default();
             *most = before.max(*most);
         }
     }

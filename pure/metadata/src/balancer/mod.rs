@@ -189,6 +189,13 @@ pub struct Planned {
     pub replicas: Vec<NodeId>,
 }
 
+impl Planned {
+    /// The replicas after the move.
+    pub(crate) fn target(&self) -> Vec<NodeId> {
+        self.replicas.iter().map(|node| if *node == self.step.from { self.step.to } else { *node }).collect()
+    }
+}
+
 /// A new order of the replicas, which holds only while its partition has these replicas. It copies nothing.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Reorder {

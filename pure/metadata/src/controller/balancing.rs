@@ -19,10 +19,9 @@ pub(super) fn carry_out(image: &Image, settings: &Settings, voters: &[NodeId], o
     let mut requests: Vec<Reassignment> = cancelled.filter_map(|step| request(image, step.partition, None)).collect();
     requests.extend(orders.reorder.iter().filter_map(|it| reordered(image, it)));
     let starting: Vec<&Planned> = orders.start.iter().filter(|planned| is_current(image, planned)).collect();
-    for Planned { step, replicas } in &starting {
-        let target = replicas.iter().map(|node| if *node == step.from { step.to } else { *node });
-        requests.extend(request(image, step.partition, Some(target.collect())));
-        moves.push(*step);
+    for planned in &starting {
+        requests.extend(request(image, planned.step.partition, Some(planned.target())));
+        moves.push(planned.step);
     }
     let (mut records, _) = reassignments::alter(image, settings, &requests, false);
     let mut next = after(image, &records);

@@ -98,8 +98,7 @@ fn check(image: &Image, registration: &Registration, previous: Option<&Broker>) 
         upgrade::check_node(&format!("Broker {}", broker.id), broker.supported_level(), image.finalized_level())?;
     }
     for (name, level) in image.features() {
-        let range = broker.features.iter().find(|(supported, _, _)| supported == name);
-        let (low, high) = range.map_or((0, 0), |(_, low, high)| (*low, *high));
+        let (low, high) = broker.feature_range(name).unwrap_or((0, 0));
         if !(low..=high).contains(&level) {
             let message =
                 format!("The cluster has finalized {name}={level}, but the broker supports only {low} to {high}.");

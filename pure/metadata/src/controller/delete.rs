@@ -18,7 +18,6 @@ pub(super) fn delete(image: &Image, settings: &Settings, topics: &[TopicName]) -
     let mut records = Vec::new();
     let mut seen = BTreeSet::new();
     // Every entry that has both a name and an id, or neither, gets its own error.
-    let is_ambiguous = |requested: &TopicName| requested.name.is_some() != requested.id.is_zero();
     let distinct =
         topics.iter().filter(|requested| is_ambiguous(requested) || seen.insert((&requested.name, requested.id)));
     let results = distinct.map(|requested| {
@@ -60,9 +59,8 @@ fn decide<'a>(
     if !settings.get(setting!("delete.topic.enable")) {
         return refuse!(TOPIC_DELETION_DISABLED, "Topic deletion is disabled: delete.topic.enable is false.");
     }
-    let is_ambiguous = requested.name.is_some() != requested.id.is_zero();
     let topic = match find(image, requested) {
-        Err(refused) if is_ambiguous || !repeated.requested.contains(requested) => return Err(refused),
+        Err(refused) if is_ambiguous(requested) || !repeated.requested.contains(requested) => return Err(refused),
         found => found.ok(),
     };
     let Some(topic) = topic.filter(|topic| !repeated.found.contains(&topic.id)) else {
@@ -70,6 +68,10 @@ fn decide<'a>(
     };
     deletion_protection::check(image, settings, &topic.name)?;
     Ok(topic)
+}
+
+fn is_ambiguous(requested: &TopicName) -> bool {
+    requested.name.is_some() != requested.id.is_zero()
 }
 
 fn find<'a>(image: &'a Image, requested: &TopicName) -> Result<&'a Arc<Topic>, Refused> {

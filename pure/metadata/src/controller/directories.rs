@@ -1,7 +1,7 @@
 //! AssignReplicasToDirs: records the log directory of each replica.
 
 use super::brokers::registered;
-use super::partition_change::{Change, Rules};
+use super::partition_change::Rules;
 use crate::api_error::refuse;
 use crate::config::Settings;
 use crate::generated::Record;
@@ -53,12 +53,11 @@ fn assign_one(
     let lost = !image.is_online(broker, directory);
     let rules = Rules::new(image, settings);
     let rules = if lost { rules.without(broker.id) } else { rules };
-    let topic_rules = rules.topic(topic);
+    let mut change = rules.change(topic, partition);
     types::mark!(
         "directory-assigned-beside-unconfirmed-leader",
-        topic_rules.min_isr == 1 && partition.isr.len() == 1 && !partition.eligible_leader_replicas.is_empty()
+        change.topic.min_isr == 1 && partition.isr.len() == 1 && !partition.eligible_leader_replicas.is_empty()
     );
-    let mut change = Change::new(&rules, &topic_rules, partition);
     if let Some(assigned) = change.after.directories.get_mut(position) {
         *assigned = directory;
     }

@@ -92,8 +92,7 @@ fn give_up_damage(
     partition: &Partition,
 ) -> Option<Record> {
     let plan = reports.plan_for_leader(rules, TopicPartition { topic: topic.id, partition: index }, partition)?;
-    let topic_rules = rules.topic(topic);
-    let mut change = Change::new(rules, &topic_rules, partition);
+    let mut change = rules.change(topic, partition);
     change.election = Election::Winner { node: plan.leader, is_unclean: true };
     change.new_epoch = true;
     change.give_up_damage(plan.leader);
@@ -125,8 +124,7 @@ fn elect_one(
     if !needed {
         return Err(Refused::new(ErrorCode::ELECTION_NOT_NEEDED, "Leader election not needed for topic partition."));
     }
-    let topic_rules = rules.topic(topic);
-    let mut change = Change::new(rules, &topic_rules, partition);
+    let mut change = rules.change(topic, partition);
     change.election = election;
     let of = TopicPartition { topic: topic.id, partition: index };
     if election == Election::Unclean && reports.decide_on(rules, of, partition) {

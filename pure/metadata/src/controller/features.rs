@@ -9,7 +9,7 @@ use crate::generated::Record;
 use crate::image::Image;
 use crate::snapshot::{METADATA_VERSION, feature_record};
 use crate::upgrade;
-use crate::{GroupProtocol, MetadataVersion, Refused};
+use crate::{GroupProtocol, MetadataVersion, Refused, feature_support};
 use std::collections::BTreeSet;
 
 /// The highest level of metadata.version, that of Kafka 4.4.
@@ -102,15 +102,14 @@ fn check(image: &Image, update: &FeatureUpdate) -> Result<bool, Refused> {
     if level < 0 {
         return refuse("The level is negative.".to_owned());
     }
-    let Some((_, low, high)) = SUPPORTED_FEATURES.iter().find(|(known, _, _)| *name == *known) else {
+    let Some((low, high)) = feature_support::supported(name) else {
         return refuse("Local controller does not support this feature.".to_owned());
     };
-    if !(*low..=*high).contains(&level) {
+    if !(low..=high).contains(&level) {
         return refuse(format!("Local controller only supports versions {low}-{high}"));
     }
     for broker in image.brokers() {
-        let range = broker.features.iter().find(|(supported, _, _)| supported == name);
-        let (low, high) = range.map_or((0, 0), |(_, low, high)| (*low, *high));
+        let (low, high) = broker.feature_range(name).unwrap_or((0, 0));
         if !(low..=high).contains(&level) {
             return refuse(format!("Broker {} only supports versions {low}-{high}", broker.id));
         }

@@ -1,7 +1,7 @@
 //! AlterPartition: validates and applies a leader's request to shrink or expand the ISR.
 
 use super::brokers::registered;
-use super::partition_change::{Change, Rules};
+use super::partition_change::Rules;
 use super::{AlteredIsrs, IsrChange, PartitionState};
 use crate::Refused;
 use crate::config::Settings;
@@ -47,13 +47,12 @@ fn alter_one(
     let partition = topic.partition(request.partition.partition).ok_or(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION)?;
     check(image, leader, partition, request)?;
     let rules = Rules::new(image, settings);
-    let topic_rules = rules.topic(topic);
     // A leader that stops as well must not become the only eligible replica.
     let is_confirmation = request.isr.len() == 1 && !partition.eligible_leader_replicas.is_empty();
     if is_confirmation && !rules.is_alive(leader) && super::confirms_sole_leader(rules.image, partition) {
         return Err(ErrorCode::INELIGIBLE_REPLICA);
     }
-    let mut change = Change::new(&rules, &topic_rules, partition);
+    let mut change = rules.change(topic, partition);
     // The request proves that it runs.
     change.let_leader_commit_alone();
     let wanted: BTreeSet<NodeId> = request.isr.iter().map(|(node, _)| *node).collect();

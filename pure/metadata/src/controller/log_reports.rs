@@ -6,7 +6,7 @@
 
 use super::brokers::registered;
 use super::log_comparison::{Candidate, Comparison, ElectionPlan, Verdict};
-use super::partition_change::{Change, Election, Rules};
+use super::partition_change::{Election, Rules};
 use crate::api_error::refuse;
 use crate::config::Settings;
 use crate::generated::Record;
@@ -169,8 +169,7 @@ impl LogReports {
             let new_epoch = report.condition == LogCondition::Damaged && partition.leader.is_some();
             types::mark!("damaged-follower-outside-isr", new_epoch && !partition.counts_on(broker));
             if report.condition.has_lost_records() && partition.counts_on(broker) || new_epoch {
-                let topic_rules = without.topic(topic);
-                let mut change = Change::new(&without, &topic_rules, partition);
+                let mut change = without.change(topic, partition);
                 change.lost_end(broker);
                 change.new_epoch = new_epoch;
                 records.extend(change.record(of.partition.0));
@@ -180,8 +179,7 @@ impl LogReports {
                     Err(reason) => waiting.push((of, reason)),
                 }
             } else if report.condition == LogCondition::Scrubbed {
-                let topic_rules = rules.topic(topic);
-                let mut change = Change::new(&rules, &topic_rules, partition);
+                let mut change = rules.change(topic, partition);
                 change.scrubbed = Some(broker);
                 records.extend(change.record(of.partition.0));
             }
@@ -256,7 +254,7 @@ impl LogReports {
         partition: &Partition,
         reporter: NodeId,
     ) -> Result<Option<Record>, ElectionWait> {
-        let (comparison, topic_rules) = (self.comparison(rules, of, partition), rules.topic(topic));
+        let comparison = self.comparison(rules, of, partition);
         let with_remedy = |reason: String| {
             let command = format!("vltava cluster elect-leaders {}:{} --unclean", topic.name, of.partition);
             format!("{reason}. If that lasts, `{command}` elects the best available log; `--dry-run` shows the loss")
@@ -273,7 +271,7 @@ impl LogReports {
             Verdict::Elect { node, was_complete } => {
                 (node, !was_complete && comparison.reported.iter().any(|it| it.log.is_uploaded))
             }
-            Verdict::Wait(reason) if topic_rules.unclean && !comparison.is_pending() => {
+            Verdict::Wait(reason) if rules.topic(topic).unclean && !comparison.is_pending() => {
                 // Nobody asked for the copy that the controller is making, so it must not turn an outage into a loss.
                 let best = comparison.plan(false).map(|plan| plan.leader);
                 let is_unfinished = |node: &NodeId| {
@@ -287,7 +285,7 @@ impl LogReports {
         if !rules.may_lead(partition, node) {
             return Err(format!("it waits for broker {node} to report the log directory of its replica").into());
         }
-        let mut change = Change::new(rules, &topic_rules, partition);
+        let mut change = rules.change(topic, partition);
         change.election = Election::Winner { node, is_unclean };
         Ok(change.record(of.partition.0))
     }

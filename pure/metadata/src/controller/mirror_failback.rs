@@ -1,6 +1,6 @@
 //! Removes the diverged records of a topic that a reversed link has adopted, so that its copy can begin.
 
-use super::partition_change::{Change, Election, Rules};
+use super::partition_change::{Election, Rules};
 use super::{NewTopic, TopicName, delete, topics};
 use crate::api_error::refuse;
 use crate::config::Settings;
@@ -15,7 +15,7 @@ pub(super) fn rewind(
     cuts: &[(PartitionIndex, Cut)],
 ) -> Result<Vec<Record>, Refused> {
     let ((topic, _), rules) = (find(image, link, id)?, Rules::new(image, settings));
-    let (topic_rules, mut records) = (rules.topic(topic), Vec::new());
+    let mut records = Vec::new();
     for (index, state) in (0..).map(PartitionIndex).zip(&topic.partitions) {
         let partition = TopicPartition { topic: id, partition: index };
         if let Some((_, cut)) = cuts.iter().find(|(of, _)| *of == index) {
@@ -26,7 +26,7 @@ pub(super) fn rewind(
                     topic.name
                 );
             };
-            let mut change = Change::new(&rules, &topic_rules, state);
+            let mut change = rules.change(topic, state);
             (change.election, change.new_epoch) = (Election::Winner { node, is_unclean: true }, true);
             records.push(cut_record(partition, Some((LeaderEpoch(state.leader_epoch.0.saturating_add(1)), *cut))));
             records.extend(change.record(index.0));

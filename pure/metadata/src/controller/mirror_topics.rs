@@ -5,7 +5,7 @@ use super::{NewPartitions, NewTopic, config_changes, partitions, topics};
 use crate::api_error::refuse;
 use crate::config::{self, Overrides, Resource, ResourceKind, Settings};
 use crate::mirror::{DIVERGED, Link, MirroredTopic, Phase, SourceTopic, stop_record, topic_record};
-use crate::{Delta, Image, Record, Refused, Topic, registry_topic, remote_storage};
+use crate::{Image, Record, Refused, Topic, registry_topic, remote_storage};
 use types::{PartitionIndex, Rng, Text, Timestamp, TopicPartition};
 
 /// Bounds one decision. The link repeats its request for the other topics.
@@ -25,10 +25,7 @@ pub(super) fn sync(
     for source in sources {
         match sync.topic(source, rng) {
             Ok(changes) => {
-                for record in &changes {
-                    let applied = sync.image.apply(record, &mut Delta::default());
-                    applied.expect("a decision fits the image that it was made on");
-                }
+                super::replay(&mut sync.image, &changes);
                 records.extend(changes);
             }
             Err(refused) => failures.push((source.name.clone(), refused.message)),
@@ -78,13 +75,8 @@ impl Sync<'_> {
             }
             None => {
                 let unreserved = entry.map(|_| super::after(&self.image, &[topic_record(name, None)]));
-                let (records, mut created) = topics::create(
-                    unreserved.as_ref().unwrap_or(&self.image),
-                    self.settings,
-                    None,
-                    &[self.new_topic(source)],
-                    rng,
-                );
+                let image = unreserved.as_ref().unwrap_or(&self.image);
+                let (records, mut created) = topics::create(image, self.settings, None, &[self.new_topic(source)], rng);
                 (created.remove(0).1?.id, records)
             }
         };
@@ -129,13 +121,13 @@ impl Sync<'_> {
 
     fn follow(&self, topic: &Topic, source: &SourceTopic, rng: &mut Rng) -> Result<Vec<Record>, Refused> {
         let resource = Resource::topic(topic.name.clone());
-        let current = self.image.overrides(&resource).cloned().unwrap_or_default();
+        let current = self.image.topic_overrides(&topic.name);
         let mut next = current.clone();
         next.retain(|name, _| !self.link.spec.controls(name));
         next.extend(self.controlled(source));
         config::validate(self.settings, &resource, &next)?;
-        remote_storage::check_change(self.settings, None, &resource, (&current, &next))?;
-        let mut records = config_changes(&resource, &current, &next);
+        remote_storage::check_change(self.settings, None, &resource, (current, &next))?;
+        let mut records = config_changes(&resource, current, &next);
         if source.partitions > topic.partition_count() {
             let request = NewPartitions { topic: topic.name.clone(), count: source.partitions, assignments: None };
             records.extend(partitions::add(&self.image, &request, rng)?);

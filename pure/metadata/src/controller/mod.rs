@@ -298,11 +298,7 @@ impl Controller {
     }
 
     fn apply(&mut self, records: &[Record]) {
-        let mut delta = Delta::default();
-        for record in records {
-            self.image.apply(record, &mut delta).expect("a decision fits the image that it was made on");
-        }
-        if delta.changes_broker_settings() {
+        if replay(&mut self.image, records).changes_broker_settings() {
             self.settings = self.given.with_dynamic(&self.image);
         }
     }
@@ -331,11 +327,16 @@ fn without_result(records: impl IntoIterator<Item = Record>) -> (Vec<Record>, Re
 /// The image after `records`, for a decision that builds on them.
 fn after(image: &Image, records: &[Record]) -> Image {
     let mut next = image.clone();
+    replay(&mut next, records);
+    next
+}
+
+fn replay(image: &mut Image, records: &[Record]) -> Delta {
     let mut delta = Delta::default();
     for record in records {
-        next.apply(record, &mut delta).expect("a decision fits the image that it was made on");
+        image.apply(record, &mut delta).expect("a decision fits the image that it was made on");
     }
-    next
+    delta
 }
 
 /// The keys that occur more than once.

@@ -46,7 +46,7 @@ use crate::generated::{PartitionChangeRecord, Record};
 use crate::image::{Broker, Image, LEADER_STAYS, Partition, Topic};
 use crate::{GIVEN_UP, MISSING, MetadataVersion, racks, upgrade};
 use std::sync::Arc;
-use types::{NodeId, PartitionIndex, Text, TopicId};
+use types::{NodeId, PartitionIndex, TopicId};
 
 /// The feature that keeps replicas eligible outside the ISR.
 pub(super) const ELIGIBLE_REPLICAS: &str = "eligible.leader.replicas.version";
@@ -74,11 +74,12 @@ pub(super) struct Rules<'a> {
 }
 
 /// The topic configs that affect elections.
-pub(super) struct TopicRules {
+#[derive(Clone, Copy)]
+pub(super) struct TopicRules<'a> {
     pub id: TopicId,
     pub min_isr: usize,
     pub unclean: bool,
-    pub leader_rack: Option<Text>,
+    pub leader_rack: Option<&'a str>,
 }
 
 impl<'a> Rules<'a> {
@@ -102,14 +103,18 @@ impl<'a> Rules<'a> {
         Rules { replacement: Some(broker), ..self }
     }
 
-    pub fn topic(&self, topic: &Topic) -> TopicRules {
+    pub fn topic(&self, topic: &Topic) -> TopicRules<'a> {
         let set = self.image.topic_overrides(&topic.name);
         TopicRules {
             id: topic.id,
             min_isr: usize::try_from(TopicConfig::min_insync_replicas(self.settings, set)).unwrap_or(1),
             unclean: TopicConfig::unclean_leader_election(self.settings, set),
-            leader_rack: racks::leader_rack(set).map(Text::from),
+            leader_rack: racks::leader_rack(set),
         }
+    }
+
+    pub fn change(&'a self, topic: &Topic, before: &'a Partition) -> Change<'a> {
+        Change::new(self, self.topic(topic), before)
     }
 
     fn broker(&self, node: NodeId) -> Option<&Broker> {
@@ -150,7 +155,7 @@ pub(super) enum Election {
 /// Builds a partition change: set the target state in `after`, then call `record`.
 pub(super) struct Change<'a> {
     rules: &'a Rules<'a>,
-    topic: &'a TopicRules,
+    pub topic: TopicRules<'a>,
     pub before: &'a Partition,
     pub after: Partition,
     pub election: Election,
@@ -169,7 +174,7 @@ pub(super) struct Change<'a> {
 }
 
 impl<'a> Change<'a> {
-    pub fn new(rules: &'a Rules<'a>, topic: &'a TopicRules, before: &'a Partition) -> Change<'a> {
+    fn new(rules: &'a Rules<'a>, topic: TopicRules<'a>, before: &'a Partition) -> Change<'a> {
         let election = if topic.unclean { Election::Unclean } else { Election::Online };
         let after = before.clone();
         let is_unconfirmed = before.isr.len() == 1
@@ -352,7 +357,7 @@ impl<'a> Change<'a> {
     fn elect(&mut self, compares: bool) {
         let wins = |node: &NodeId, among: &[NodeId]| among.contains(node) && self.rules.may_lead(&self.after, *node);
         let first = |among: &[NodeId]| self.after.replicas.iter().copied().find(|node| wins(node, among));
-        let (isr, image, rack) = (&self.after.isr, self.rules.image, self.topic.leader_rack.as_deref());
+        let (isr, image, rack) = (&self.after.isr, self.rules.image, self.topic.leader_rack);
         let preferred = image.preferred_leader(&self.after, rack).filter(|_| self.election == Election::Preferred);
         let in_rack = self.after.replicas.iter().copied().filter(|node| image.is_in_rack(*node, rack));
         let in_sync = [preferred, self.before.leader].into_iter().flatten().chain(in_rack);
@@ -478,7 +483,7 @@ pub(super) fn walk_topics<'a>(
     for topic in topics {
         let mut topic_rules = None;
         for (index, partition) in (0..).zip(&topic.partitions).filter(|(_, partition)| affects(partition)) {
-            let topic_rules = topic_rules.get_or_insert_with(|| rules.topic(topic));
+            let topic_rules = *topic_rules.get_or_insert_with(|| rules.topic(topic));
             let mut change = Change::new(rules, topic_rules, partition);
             prepare(&mut change);
             records.extend(change.record(index));

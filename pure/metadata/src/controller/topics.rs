@@ -277,9 +277,7 @@ impl Batch<'_> {
         let count = match topic.partitions {
             -1 => i32::try_from(self.settings.get(setting!("num.partitions"))).expect("an INT configuration"),
             given if given > 0 => given,
-            _ => {
-                return refuse!(INVALID_PARTITIONS, "The partition count must be positive, or -1 for the default.");
-            }
+            _ => return refuse!(INVALID_PARTITIONS, "The partition count must be positive, or -1 for the default."),
         };
         self.budget.take(count, count)?;
         let placed = self.placer.place((count, replication_factor), topic.living_only, leader_rack, rng)?;
@@ -288,13 +286,11 @@ impl Batch<'_> {
     }
 
     fn manual(&mut self, topic: &NewTopic, leader_rack: Option<&str>) -> Result<Vec<Partition>, Refused> {
-        for (is_default, name) in
-            [(topic.replication_factor == -1, "replication factor"), (topic.partitions == -1, "numPartitions")]
-        {
-            if !is_default {
-                let message = format!("With a replica assignment, {name} must be -1.");
-                return Err(Refused::new(ErrorCode::INVALID_REQUEST, message));
-            }
+        if topic.replication_factor != -1 {
+            return refuse!(INVALID_REQUEST, "With a replica assignment, replication factor must be -1.");
+        }
+        if topic.partitions != -1 {
+            return refuse!(INVALID_REQUEST, "With a replica assignment, numPartitions must be -1.");
         }
         let mut assigned: BTreeMap<PartitionIndex, Partition> = BTreeMap::new();
         let mut replicas_of_first = None;
@@ -302,8 +298,7 @@ impl Batch<'_> {
             let replicas_expected = *replicas_of_first.get_or_insert(replicas.len());
             let partition = assign(self.image, (*index, replicas), replicas_expected, leader_rack)?;
             if assigned.insert(*index, partition).is_some() {
-                let message = format!("The assignment repeats partition {index}");
-                return Err(Refused::new(ErrorCode::INVALID_REPLICA_ASSIGNMENT, message));
+                return refuse!(INVALID_REPLICA_ASSIGNMENT, "The assignment repeats partition {index}");
             }
         }
         let count = i32::try_from(assigned.len()).unwrap_or(i32::MAX);

@@ -128,7 +128,7 @@ pub fn registration(broker: &Broker, now: Timestamp) -> Bytes {
 pub fn tiered_topics(tree: &Tree) -> BTreeSet<String> {
     let is_tiered = |data: &[u8]| {
         let known: Value = serde_json::from_slice(data).unwrap_or_default();
-        known["config"][REMOTE_STORAGE].as_str().is_some_and(|value| value.trim().eq_ignore_ascii_case("true"))
+        known["config"][REMOTE_STORAGE].as_str().is_some_and(crate::remote_storage::is_true)
     };
     children(tree, TOPIC_CONFIGS).filter(|(_, data)| is_tiered(data)).map(|(name, _)| name.to_owned()).collect()
 }
