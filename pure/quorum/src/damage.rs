@@ -18,7 +18,7 @@ pub(crate) const EPOCHS: &str = "leader-epoch-checkpoint";
 
 /// What is wrong with the newest snapshot or the records after it.
 pub(crate) fn find<D: Disk>(disk: &D, trust: Trust) -> Result<Option<String>, String> {
-    let mut end = SnapshotId { end_offset: Offset::ZERO, epoch: LeaderEpoch(0) };
+    let mut end = SnapshotId::START;
     if let Some(id) = snapshot::list(disk)?.pop() {
         let path = snapshot::path(id);
         if !snapshot::is_intact(&read(disk, &path)?) {

@@ -255,7 +255,7 @@ impl<D: Disk> Quorum<D> {
     pub(crate) fn pre_vote_by_fetch(&mut self, now: Now, sent: Sent) {
         let voter = sent.node.and_then(|node| self.storage.voters().get(node));
         // A fetch acknowledges the log up to its offset.
-        match voter.filter(|_| sent.epoch == self.epoch && self.storage.synced() >= self.storage.end()) {
+        match voter.filter(|_| sent.epoch == self.epoch && self.storage.is_synced()) {
             Some(voter) => {
                 self.send_probe(now, Peer { node: sent.node, endpoint: voter.endpoint.clone() }, Purpose::PreVoteFetch)
             }
@@ -344,9 +344,7 @@ impl<D: Disk> Quorum<D> {
             }
             // This node does not fetch until its last fetch is durable, so the leader's silence means nothing until
             // then.
-            Role::Follower(following)
-                if following.deadline <= now.at && self.storage.synced() >= self.storage.end() =>
-            {
+            Role::Follower(following) if following.deadline <= now.at && self.storage.is_synced() => {
                 if may_be_candidate {
                     self.start_pre_vote(now);
                 } else {
@@ -382,7 +380,7 @@ impl<D: Disk> Quorum<D> {
 
     /// Asks the next known address for the leader.
     fn probe(&mut self, now: Now) {
-        if self.storage.synced() < self.storage.end() {
+        if !self.storage.is_synced() {
             return;
         }
         let mut known: Vec<Peer> =

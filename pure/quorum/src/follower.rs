@@ -36,7 +36,7 @@ impl<D: Disk> Quorum<D> {
             return;
         }
         // Fetched records are acknowledged only once they are durable.
-        if self.storage.synced() < self.storage.end() {
+        if !self.storage.is_synced() {
             return self.keep_alive(now);
         }
         let endpoint = self.view().endpoint;
@@ -314,37 +314,30 @@ impl<D: Disk> Quorum<D> {
         download.bytes.extend_from_slice(&piece.bytes);
         if download.bytes.len() as u64 >= piece.size
             && let Some(whole) = following.download.take()
+            && let Err(failure) = self.install(now, &whole)
         {
-            self.install(now, &whole);
+            self.retry_fetch(now);
+            self.on_storage_error(failure);
         }
     }
 
-    fn install(&mut self, now: Now, download: &Download) {
+    fn install(&mut self, now: Now, download: &Download) -> Result<(), StorageError> {
         let id = download.id;
-        let result = match snapshot::decode(id, &download.bytes, self.config.listener.as_ref()) {
-            Err(why) => {
-                Err(StorageError::Retriable(format!("failed to decode the snapshot from the quorum leader: {why}")))
-            }
-            Ok(_) if id.end_offset < self.high_watermark => Err(StorageError::Retriable(format!(
+        let content = snapshot::decode(id, &download.bytes, self.config.listener.as_ref()).map_err(|why| {
+            StorageError::Retriable(format!("failed to decode the snapshot from the quorum leader: {why}"))
+        })?;
+        if id.end_offset < self.high_watermark {
+            return Err(StorageError::Retriable(format!(
                 "the leader sent a snapshot that ends at {}, below the high watermark {}",
                 id.end_offset, self.high_watermark
-            ))),
-            Ok(content) => self
-                .check_snapshot(content.voters.as_ref())
-                .and_then(|()| self.storage.install(now, &content, &download.bytes))
-                .map(|()| content.records),
-        };
-        match result {
-            Ok(records) => {
-                self.high_watermark = id.end_offset;
-                self.applied = id.end_offset;
-                self.storage.set_high_watermark(id.end_offset);
-                self.push(Output::LoadSnapshot { id, records });
-            }
-            Err(failure) => {
-                self.retry_fetch(now);
-                self.on_storage_error(failure);
-            }
+            )));
         }
+        self.check_snapshot(content.voters.as_ref())?;
+        self.storage.install(now, &content, &download.bytes)?;
+        self.high_watermark = id.end_offset;
+        self.applied = id.end_offset;
+        self.storage.set_high_watermark(id.end_offset);
+        self.push(Output::LoadSnapshot { id, records: content.records });
+        Ok(())
     }
 }

@@ -419,12 +419,8 @@ impl<D: Disk> Quorum<D> {
             self.reply_fetch(parked.token, FetchResponse { error, ..self.empty_fetch() });
         }
         if let Some(change) = leading.change {
-            self.reply_change(
-                change.token,
-                change.kind,
-                error,
-                "the quorum leader changed; the voter change may still be committed",
-            );
+            let message = "the quorum leader changed; the voter change may still be committed";
+            self.reply_change(change.token, change.respond, error, message);
         }
         Some(leading)
     }
@@ -509,7 +505,7 @@ impl<D: Disk> Quorum<D> {
                 ballot.due.values().copied().chain([ballot.deadline]).min()
             }
             Role::Follower(following) => {
-                let durable = self.storage.synced() >= self.storage.end();
+                let durable = self.storage.is_synced();
                 let may_fetch = following.fetching.is_none() && durable;
                 let fetch_at = (may_fetch && self.view().endpoint.is_some()).then_some(following.fetch_at);
                 let keepalive_at = following.keepalive.as_ref().map(|(at, _)| *at);

@@ -32,6 +32,11 @@ pub struct SnapshotId {
     pub epoch: LeaderEpoch,
 }
 
+impl SnapshotId {
+    /// The end of an empty log.
+    pub(crate) const START: SnapshotId = SnapshotId { end_offset: Offset::ZERO, epoch: LeaderEpoch(0) };
+}
+
 /// A node's view of the leader, included in every response.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LeaderView {

@@ -8,14 +8,14 @@ use crate::storage::PARTITION_DIRECTORY;
 use crate::voters::{Voter, VoterSet};
 use bytes::Bytes;
 use log::Disk;
-use record::{Batches, Header};
+use record::{Batches, ControlType, Header};
 use types::limits::DECOMPRESSED_BATCH_BYTES_MAX;
 use types::{LeaderEpoch, Offset, Text, Timestamp};
 
 /// The snapshot that metadata imported from ZooKeeper begins with.
 pub(crate) const IMPORTED: SnapshotId = SnapshotId { end_offset: Offset(1), epoch: LeaderEpoch(1) };
 
-/// The metadata log of a stopped node.
+/// The metadata log of a stopped node, or the content of a snapshot.
 #[derive(Debug)]
 pub struct Stored {
     /// The controller's records: those of the newest snapshot, and what follows them. The last may not be committed.
@@ -27,23 +27,34 @@ pub struct Stored {
 }
 
 impl Stored {
-    pub(crate) fn of_snapshot(content: Option<snapshot::Content>) -> Stored {
-        let end = SnapshotId { end_offset: Offset::ZERO, epoch: LeaderEpoch(0) };
-        let empty = Stored { records: Vec::new(), end, voters: None };
-        content.map_or(empty, |content| Stored { records: content.records, end: content.id, voters: content.voters })
-    }
+    pub(crate) const EMPTY: Stored = Stored { records: Vec::new(), end: SnapshotId::START, voters: None };
 
     pub(crate) fn append(&mut self, header: &Header, batch: &[u8], listener: Option<&Text>) -> Result<(), String> {
+        self.read_batch(header, batch, listener)?;
+        self.end = SnapshotId { end_offset: header.next_offset(), epoch: header.leader_epoch };
+        Ok(())
+    }
+
+    /// Takes the records and voters of a batch, and returns the types of its control records.
+    pub(crate) fn read_batch(
+        &mut self,
+        header: &Header,
+        batch: &[u8],
+        listener: Option<&Text>,
+    ) -> Result<Vec<ControlType>, String> {
+        let mut kinds = Vec::new();
         let mut read = record::records(batch, DECOMPRESSED_BATCH_BYTES_MAX).map_err(|error| error.to_string())?;
         while let Some(record) = read.next_record().map_err(|error| error.to_string())? {
             if !header.attributes.is_control() {
                 self.records.push(Bytes::copy_from_slice(record.value.unwrap_or_default()));
-            } else if let Some(voters) = control::voters(&record, listener).map_err(|error| error.to_string())? {
+                continue;
+            }
+            kinds.extend(ControlType::of(&record));
+            if let Some(voters) = control::voters(&record, listener).map_err(|error| error.to_string())? {
                 self.voters = Some(voters);
             }
         }
-        self.end = SnapshotId { end_offset: header.next_offset(), epoch: header.leader_epoch };
-        Ok(())
+        Ok(kinds)
     }
 }
 
@@ -59,7 +70,7 @@ pub fn read_stored<D: Disk>(disk: &D, listener: Option<&Text>) -> Result<Stored,
         return Err(format!("this node's metadata log was damaged or lost, and is not fetched again yet; see {kept}"));
     }
     let newest = snapshot::list(disk)?.pop();
-    let mut stored = Stored::of_snapshot(newest.map(|id| snapshot::load(disk, id, listener)).transpose()?);
+    let mut stored = newest.map_or(Ok(Stored::EMPTY), |id| snapshot::load(disk, id, listener))?;
     for path in damage::segments(disk)? {
         let bytes = disk.read_small(&path, snapshot::BYTES_MAX).map_err(|error| error.to_string())?;
         // A partial batch at the end was never committed.

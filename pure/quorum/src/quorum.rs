@@ -190,7 +190,7 @@ impl<D: Disk> Quorum<D> {
         };
         quorum
             .outputs
-            .extend(opened.snapshot.map(|content| Output::LoadSnapshot { id: content.id, records: content.records }));
+            .extend(opened.snapshot.map(|content| Output::LoadSnapshot { id: content.end, records: content.records }));
         quorum.load_acknowledged();
         quorum.begin(now, saved);
         Ok(quorum)

@@ -1,6 +1,6 @@
 //! The Raft roles and the state of each.
 
-use crate::message::{Fetch, ReplicaKey, SnapshotId};
+use crate::message::{ChangeResponse, Fetch, ReplicaKey, Response, SnapshotId};
 use std::collections::{BTreeMap, BTreeSet};
 use types::{Instant, NodeId, Offset, Timestamp};
 
@@ -109,16 +109,12 @@ pub(crate) struct Change {
     /// The offset of its record, which is committed once the high watermark is above it.
     pub offset: Offset,
     pub token: u64,
-    pub kind: ChangeKind,
+    pub respond: Respond,
     pub until: Instant,
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum ChangeKind {
-    Add,
-    Remove,
-    Update,
-}
+/// The variant of `Response` that a kind of change gets.
+pub(crate) type Respond = fn(ChangeResponse) -> Response;
 
 impl Ballot {
     /// Whether every voter has granted it or is unreachable.

@@ -3,6 +3,7 @@
 
 use crate::control::{self, Control};
 use crate::message::SnapshotId;
+use crate::offline::Stored;
 use crate::storage::PARTITION_DIRECTORY;
 use crate::voters::VoterSet;
 use bytes::Bytes;
@@ -15,15 +16,6 @@ const SUFFIX: &str = ".checkpoint";
 const BATCH_BYTES: usize = 1 << 20;
 /// The maximum size of a snapshot.
 pub(crate) const BYTES_MAX: usize = 1 << 30;
-
-/// A snapshot that was read.
-#[derive(Debug)]
-pub(crate) struct Content {
-    pub id: SnapshotId,
-    pub voters: Option<VoterSet>,
-    /// The controller's records.
-    pub records: Vec<Bytes>,
-}
 
 /// Writes a snapshot on any thread. `Quorum::finish_snapshot` takes the result.
 pub struct SnapshotWriter<D = log::DynDisk> {
@@ -125,26 +117,15 @@ pub(crate) fn is_intact(bytes: &[u8]) -> bool {
 }
 
 /// Decodes a snapshot. One without a footer is incomplete.
-pub(crate) fn decode(id: SnapshotId, bytes: &[u8], listener: Option<&Text>) -> Result<Content, String> {
-    let mut content = Content { id, voters: None, records: Vec::new() };
+pub(crate) fn decode(id: SnapshotId, bytes: &[u8], listener: Option<&Text>) -> Result<Stored, String> {
+    let mut content = Stored { end: id, ..Stored::EMPTY };
     let mut kinds = Vec::new();
     for batch in Batches::new(bytes) {
         let (header, batch) = batch.map_err(|error| error.to_string())?;
         if !record::crc_matches(batch) {
             return Err(format!("checksum mismatch in the batch at offset {}", header.base_offset));
         }
-        let limit = types::limits::DECOMPRESSED_BATCH_BYTES_MAX;
-        let mut records = record::records(batch, limit).map_err(|error| error.to_string())?;
-        while let Some(record) = records.next_record().map_err(|error| error.to_string())? {
-            if !header.attributes.is_control() {
-                content.records.push(Bytes::copy_from_slice(record.value.unwrap_or_default()));
-                continue;
-            }
-            kinds.extend(ControlType::of(&record));
-            if let Some(voters) = control::voters(&record, listener).map_err(|error| error.to_string())? {
-                content.voters = Some(voters);
-            }
-        }
+        kinds.extend(content.read_batch(&header, batch, listener)?);
     }
     if kinds.first() != Some(&ControlType::SnapshotHeader) || kinds.last() != Some(&ControlType::SnapshotFooter) {
         return Err("the snapshot header or footer is missing".to_owned());
@@ -154,12 +135,11 @@ pub(crate) fn decode(id: SnapshotId, bytes: &[u8], listener: Option<&Text>) -> R
 
 /// The controller's records in a file with the snapshot format, such as Kafka's `bootstrap.checkpoint`.
 pub fn snapshot_records(bytes: &[u8]) -> Result<Vec<Bytes>, String> {
-    let id = SnapshotId { end_offset: Offset::ZERO, epoch: LeaderEpoch(0) };
-    Ok(decode(id, bytes, None)?.records)
+    Ok(decode(SnapshotId::START, bytes, None)?.records)
 }
 
 /// Reads and decodes a snapshot file.
-pub(crate) fn load<D: Disk>(disk: &D, id: SnapshotId, listener: Option<&Text>) -> Result<Content, String> {
+pub(crate) fn load<D: Disk>(disk: &D, id: SnapshotId, listener: Option<&Text>) -> Result<Stored, String> {
     let path = path(id);
     let bytes = disk.read_small(&path, BYTES_MAX).map_err(|error| error.to_string())?;
     decode(id, &bytes, listener).map_err(|why| format!("{} is corrupt: {why}", disk.describe(&path)))

@@ -6,9 +6,9 @@ use crate::control;
 use crate::damage;
 use crate::lineage::BatchId;
 use crate::message::{EpochEnd, SnapshotId};
-use crate::offline::IMPORTED;
+use crate::offline::{IMPORTED, Stored};
 use crate::reserved_space::Reserve;
-use crate::snapshot::{self, Content, SnapshotWriter, WrittenSnapshot};
+use crate::snapshot::{self, SnapshotWriter, WrittenSnapshot};
 use crate::voters::{History, VoterSet};
 use bytes::Bytes;
 use log::{Disk, DiskFile, Identity, Job, JobDone, Log, Open, Origin, Range, Reason, Recovery, Span, Trust};
@@ -105,7 +105,7 @@ impl From<String> for Unloaded {
 
 pub(crate) struct Opened<D: Disk> {
     pub storage: Storage<D>,
-    pub snapshot: Option<Content>,
+    pub snapshot: Option<Stored>,
     /// Messages for the operator.
     pub notes: Vec<String>,
 }
@@ -253,16 +253,16 @@ impl<D: Disk> Storage<D> {
 
     /// Reads the log once for the voter sets in it. Returns an offset at which the batch and the checkpoint disagree on the epoch.
     fn find_voters(&mut self) -> Result<Option<Offset>, StorageError> {
-        let (mut at, mut wrong_epoch_at) = (self.start(), None);
+        let (mut at, mut wrong_epoch_at) = (self.start(), None::<Offset>);
         while at < self.end() {
             let bytes = self.read(at, self.end(), READ_BYTES)?;
             let before = at;
-            for batch in complete_batches(&bytes) {
-                at = batch.0.next_offset();
-                let last = batch.0.last_offset();
-                wrong_epoch_at =
-                    wrong_epoch_at.or(Some(last).filter(|last| self.log.epoch_at(*last) != Some(batch.0.leader_epoch)));
-                self.note_voters(&batch.0, batch.1)?;
+            for (header, batch) in complete_batches(&bytes) {
+                at = header.next_offset();
+                if self.log.epoch_at(header.last_offset()) != Some(header.leader_epoch) {
+                    wrong_epoch_at.get_or_insert(header.last_offset());
+                }
+                self.note_voters(&header, batch)?;
             }
             if at == before {
                 return Err(StorageError::Fatal(format!("{}: no complete batch at offset {at}", self.log.describe())));
@@ -283,6 +283,10 @@ impl<D: Disk> Storage<D> {
     /// Everything below is durable, in the log or in the snapshot.
     pub fn synced(&self) -> Offset {
         self.log.synced_offset().max(self.start())
+    }
+
+    pub fn is_synced(&self) -> bool {
+        self.synced() >= self.end()
     }
 
     pub fn snapshot(&self) -> Option<SnapshotId> {
@@ -517,7 +521,7 @@ impl<D: Disk> Storage<D> {
 
     /// Creates a sync job if one is needed and none is running.
     pub fn start_sync(&mut self) -> Option<Job<D>> {
-        if self.syncing || self.synced() >= self.end() && !self.log.has_sealed_unsynced() {
+        if self.syncing || self.is_synced() && !self.log.has_sealed_unsynced() {
             return None;
         }
         self.syncing = true;
@@ -600,8 +604,8 @@ impl<D: Disk> Storage<D> {
     }
 
     /// Replaces the whole log with the leader's snapshot.
-    pub fn install(&mut self, now: Now, content: &Content, bytes: &[u8]) -> Result<(), StorageError> {
-        let id = content.id;
+    pub fn install(&mut self, now: Now, content: &Stored, bytes: &[u8]) -> Result<(), StorageError> {
+        let id = content.end;
         self.lower_checkpoint()?;
         self.disk.write_small(&snapshot::path(id), bytes, true)?;
         self.log.discard(now, Span::All { restart_at: id.end_offset }, Reason::Snapshot)?;

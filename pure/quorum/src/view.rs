@@ -112,7 +112,7 @@ impl<D: Disk> Quorum<D> {
     pub fn unreached_leader(&self, now: Now) -> Option<&Voter> {
         let (leader, since) = self.unreached_leader?;
         // This node does not fetch while it waits for its own disk.
-        let has_asked = self.storage.synced() >= self.storage.end();
+        let has_asked = self.storage.is_synced();
         self.storage.voters().get(leader).filter(|_| has_asked && now.at.ms_since(since) > self.config.fetch_timeout_ms)
     }
 

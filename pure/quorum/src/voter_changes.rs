@@ -8,7 +8,7 @@ use crate::message::{
     UpdateVoter, VoteResponse,
 };
 use crate::quorum::Quorum;
-use crate::role::{Change, ChangeKind, Role};
+use crate::role::{Change, Respond, Role};
 use crate::storage::StorageError;
 use crate::voters::{Voter, VoterSet};
 use log::Disk;
@@ -38,7 +38,7 @@ fn check_voter(voter: ReplicaKey, endpoint: Option<&Endpoint>) -> Result<(), Rej
 impl<D: Disk> Quorum<D> {
     pub(crate) fn on_add_voter(&mut self, now: Now, token: u64, add: &AddVoter) {
         let voters = self.check_add(now, add);
-        self.change(now, ChangeKind::Add, voters, (token, add.timeout_ms, add.when_committed));
+        self.change(now, Response::AddVoter, voters, (token, add.timeout_ms, add.when_committed));
     }
 
     fn check_add(&mut self, now: Now, add: &AddVoter) -> Result<VoterSet, Rejection> {
@@ -61,7 +61,7 @@ impl<D: Disk> Quorum<D> {
 
     pub(crate) fn on_remove_voter(&mut self, now: Now, token: u64, remove: &RemoveVoter) {
         let voters = self.check_remove(remove);
-        self.change(now, ChangeKind::Remove, voters, (token, CHANGE_MS, true));
+        self.change(now, Response::RemoveVoter, voters, (token, CHANGE_MS, true));
     }
 
     fn check_remove(&mut self, remove: &RemoveVoter) -> Result<VoterSet, Rejection> {
@@ -81,7 +81,7 @@ impl<D: Disk> Quorum<D> {
     pub(crate) fn on_update_voter(&mut self, now: Now, token: u64, update: &UpdateVoter) {
         let voters = self.check_update(update);
         // A Kafka voter does not fetch until it has the response, and the commit may need it.
-        self.change(now, ChangeKind::Update, voters, (token, CHANGE_MS, false));
+        self.change(now, Response::UpdateVoter, voters, (token, CHANGE_MS, false));
     }
 
     fn check_update(&mut self, update: &UpdateVoter) -> Result<VoterSet, Rejection> {
@@ -121,28 +121,29 @@ impl<D: Disk> Quorum<D> {
         self.storage.voters_offset().is_some_and(|offset| offset >= self.high_watermark)
     }
 
-    fn change(&mut self, now: Now, kind: ChangeKind, voters: Result<VoterSet, Rejection>, to: (u64, u64, bool)) {
+    fn change(&mut self, now: Now, respond: Respond, voters: Result<VoterSet, Rejection>, to: (u64, u64, bool)) {
         let (token, timeout_ms, when_committed) = to;
         let voters = match voters {
             Ok(voters) => voters,
-            Err((error, message)) => return self.reply_change(token, kind, error, &message),
+            Err((error, message)) => return self.reply_change(token, respond, error, &message),
         };
         if voters == *self.storage.voters() {
-            self.reply_change(token, kind, ErrorCode::NONE, "");
+            self.reply_change(token, respond, ErrorCode::NONE, "");
             return;
         }
         let (offset, before) = (self.storage.end(), self.storage.voters().clone());
         if when_committed && let Some(leading) = self.leading() {
-            leading.change = Some(Change { offset, token, kind, until: now.at.plus_ms(timeout_ms) });
+            leading.change = Some(Change { offset, token, respond, until: now.at.plus_ms(timeout_ms) });
         }
         match self.append_control(now, &[Control::Voters(voters)]) {
             Ok(()) if when_committed => {}
-            Ok(()) => self.reply_change(token, kind, ErrorCode::NONE, ""),
+            Ok(()) => self.reply_change(token, respond, ErrorCode::NONE, ""),
             Err(failure) => {
                 if let Some(leading) = self.leading() {
                     leading.change = None;
                 }
-                self.reply_change(token, kind, ErrorCode::KAFKA_STORAGE_ERROR, "failed to append to the metadata log");
+                let message = "failed to append to the metadata log";
+                self.reply_change(token, respond, ErrorCode::KAFKA_STORAGE_ERROR, message);
                 self.on_storage_error(failure);
             }
         }
@@ -161,7 +162,7 @@ impl<D: Disk> Quorum<D> {
         let uncommitted = self.has_uncommitted_voters();
         let Some(leading) = self.leading().filter(|leading| leading.confirmed) else { return };
         if let Some(change) = leading.change.take_if(|change| change.offset < high_watermark) {
-            self.reply_change(change.token, change.kind, ErrorCode::NONE, "");
+            self.reply_change(change.token, change.respond, ErrorCode::NONE, "");
         }
         if !uncommitted && !self.is_voter() {
             self.resign(now);
@@ -228,18 +229,13 @@ impl<D: Disk> Quorum<D> {
         let Some(leading) = self.leading() else { return };
         if let Some(change) = leading.change.take_if(|change| change.until <= now.at) {
             let message = "timed out waiting for the voter change to be committed; it may still take effect";
-            self.reply_change(change.token, change.kind, ErrorCode::REQUEST_TIMED_OUT, message);
+            self.reply_change(change.token, change.respond, ErrorCode::REQUEST_TIMED_OUT, message);
         }
     }
 
-    pub(crate) fn reply_change(&mut self, token: u64, kind: ChangeKind, error: ErrorCode, message: &str) {
+    pub(crate) fn reply_change(&mut self, token: u64, respond: Respond, error: ErrorCode, message: &str) {
         let changed = ChangeResponse { error, message: message.to_owned(), leader: self.view() };
-        let response = match kind {
-            ChangeKind::Add => Response::AddVoter(changed),
-            ChangeKind::Remove => Response::RemoveVoter(changed),
-            ChangeKind::Update => Response::UpdateVoter(changed),
-        };
-        self.push(Output::Reply { token, response });
+        self.push(Output::Reply { token, response: respond(changed) });
     }
 
     /// The response to a call that names another cluster.

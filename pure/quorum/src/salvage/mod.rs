@@ -147,9 +147,9 @@ fn longest_replay<'a, D: Disk>(
         findings.push(format!("{} is corrupt", disk.describe(&path)));
         corrected = corrected.or_else(|| snapshot::decode(*id, &without_flips(&bytes)?, listener).ok());
     }
-    let replay = replay_after(Stored::of_snapshot(intact))?;
-    match corrected.filter(|content| replay.stored.end.end_offset < content.id.end_offset.max(Offset(1))) {
-        Some(content) => replay_after(Stored::of_snapshot(Some(content))),
+    let replay = replay_after(intact.unwrap_or(Stored::EMPTY))?;
+    match corrected.filter(|content| replay.stored.end.end_offset < content.end.end_offset.max(Offset(1))) {
+        Some(content) => replay_after(content),
         None => Ok(replay),
     }
 }
