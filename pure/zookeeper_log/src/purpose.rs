@@ -79,10 +79,7 @@ impl Purpose {
                 | Purpose::ListBatches
                 | Purpose::ListSnapshots
                 | Purpose::Sweep(_)
-                | Purpose::MirrorRead(_)
-                | Purpose::MirrorList(_)
-                | Purpose::MirrorWrite
-        )
+        ) || self.is_mirroring()
     }
 
     pub(crate) fn is_mirroring(&self) -> bool {

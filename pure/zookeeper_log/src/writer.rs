@@ -110,9 +110,7 @@ impl ZooKeeperLog {
                     self.send(Purpose::Sweep(paths.to_vec()));
                 }
             }
-            (purpose @ (Purpose::MirrorRead(_) | Purpose::MirrorList(_) | Purpose::MirrorWrite), response) => {
-                self.mirrored(&purpose, response);
-            }
+            (purpose, response) if purpose.is_mirroring() => self.mirrored(&purpose, response),
             // What could not be removed is found again after the next snapshot.
             (Purpose::Sweep(_), _) => {}
             (purpose, response) => {
