@@ -64,6 +64,13 @@ pub struct Authenticated {
     pub expires_at_ms: Option<i64>,
 }
 
+impl Authenticated {
+    /// With a credential of its own that does not expire.
+    fn user(name: String) -> Authenticated {
+        Authenticated { name, by_delegation_token: false, expires_at_ms: None }
+    }
+}
+
 /// An authentication failure.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct AuthenticationFailure {
@@ -164,12 +171,7 @@ impl ServerExchange {
             Progress::Pending(server) => (server, ServerStep::Pending),
             Progress::Challenge(server, challenge) => (server, ServerStep::More(challenge)),
             // As in Kafka, a session outlives its ticket unless `connections.max.reauth.ms` ends it.
-            Progress::Authenticated(name) => {
-                return Ok(ServerStep::Welcome(
-                    Vec::new(),
-                    Authenticated { name, by_delegation_token: false, expires_at_ms: None },
-                ));
-            }
+            Progress::Authenticated(name) => return Ok(ServerStep::Welcome(Vec::new(), Authenticated::user(name))),
         };
         self.stage = Stage::Gssapi(server);
         Ok(step)

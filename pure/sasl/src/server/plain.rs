@@ -6,9 +6,7 @@ pub fn evaluate(message: &[u8], store: &dyn CredentialStore) -> ServerStep {
     let text = String::from_utf8_lossy(message);
     match read(&text) {
         Ok((user, password)) if store.knows_password(user, password) => {
-            let authenticated =
-                Authenticated { name: user.to_owned(), by_delegation_token: false, expires_at_ms: None };
-            ServerStep::Welcome(Vec::new(), authenticated)
+            ServerStep::Welcome(Vec::new(), Authenticated::user(user.to_owned()))
         }
         Ok((user, _)) => refused(
             "Authentication failed: Invalid username or password",

@@ -34,25 +34,20 @@ impl Scram {
         store: &dyn CredentialStore,
         server_nonce: &str,
     ) -> Result<(Scram, Vec<u8>), String> {
-        let text = std::str::from_utf8(message).map_err(|_| "the first SCRAM message is not valid UTF-8")?;
-        let First { header, bare, user, nonce: client_nonce, by_token, .. } = First::read(text)?;
+        let First { header, bare, user, nonce: client_nonce, by_token, .. } = First::read(message)?;
         let found = match by_token {
             true => store.token(digest, &user).map(|TokenUser { owner, credential, expires_at_ms }| {
                 let authenticated =
                     Authenticated { name: owner, by_delegation_token: true, expires_at_ms: Some(expires_at_ms) };
                 (credential, authenticated)
             }),
-            false => store.credential(digest, &user).map(|credential| {
-                (credential, Authenticated { name: user.clone(), by_delegation_token: false, expires_at_ms: None })
-            }),
+            false => store.credential(digest, &user).map(|credential| (credential, Authenticated::user(user.clone()))),
         };
-        let (credential, authenticated) = found.map_or_else(
-            || {
-                let (salt, keys) = (store.decoy_salt(&user), Vec::new());
-                (Credential { salt, iterations: ITERATIONS, stored_key: keys.clone(), server_key: keys }, None)
-            },
-            |(credential, authenticated)| (credential, Some(authenticated)),
-        );
+        let (credential, authenticated) = found.unzip();
+        let credential = credential.unwrap_or_else(|| {
+            let salt = store.decoy_salt(&user);
+            Credential { salt, iterations: ITERATIONS, stored_key: Vec::new(), server_key: Vec::new() }
+        });
         let nonce = format!("{client_nonce}{server_nonce}");
         let salt = Base64::encode_string(&credential.salt);
         let server_first = format!("r={nonce},s={salt},i={}", credential.iterations);
@@ -95,12 +90,12 @@ impl Scram {
 /// The username in a client's first message, unless that is invalid or uses a delegation token.
 #[must_use]
 pub fn user_of_scram(message: &[u8]) -> Option<String> {
-    First::read(std::str::from_utf8(message).ok()?).ok().filter(|first| !first.by_token).map(|first| first.user)
+    First::read(message).ok().filter(|first| !first.by_token).map(|first| first.user)
 }
 
 /// The username in a first message whose authorization id names a different user.
 pub fn mismatched_authorization_id(message: &[u8]) -> Option<String> {
-    let first = First::read(std::str::from_utf8(message).ok()?).ok()?;
+    let first = First::read(message).ok()?;
     first.authorization.as_ref().is_some_and(|other| *other != first.user).then_some(first.user)
 }
 
@@ -115,7 +110,8 @@ struct First<'a> {
 }
 
 impl First<'_> {
-    fn read(text: &str) -> Result<First<'_>, String> {
+    fn read(message: &[u8]) -> Result<First<'_>, String> {
+        let text = std::str::from_utf8(message).map_err(|_| "the first SCRAM message is not valid UTF-8")?;
         let malformed = || "malformed first SCRAM message".to_owned();
         let mut parts = text.splitn(3, ',');
         let (binding, authorization) = (parts.next().ok_or_else(malformed)?, parts.next().ok_or_else(malformed)?);
