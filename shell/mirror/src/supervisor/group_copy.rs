@@ -44,13 +44,8 @@ impl Supervisor {
         }));
         let earlier = self.findings.borrow().groups.clone().unwrap_or_default();
         let steps = snapshot.groups.iter().map(|(id, (group, positions))| {
-            self.copy_group(
-                group,
-                (positions, earlier.get(id).map(|(_, positions)| positions)),
-                (snapshot, &logs),
-                mode,
-            )
-            .boxed_local()
+            let earlier = earlier.get(id).map(|(_, positions)| positions);
+            self.copy_group(group, (positions, earlier), (snapshot, &logs), mode).boxed_local()
         });
         Ok(groups::each(steps).await?.into_iter().flatten().collect())
     }

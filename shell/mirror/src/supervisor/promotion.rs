@@ -4,7 +4,7 @@ use super::group_copy::Mode;
 use super::safe_point::{Candidate, Delay};
 use super::snapshot::Snapshot;
 use super::{RETRY_MS, Statuses, Subject, Supervisor, title};
-use crate::peer::{EARLIEST, LATEST, Route};
+use crate::peer::{EARLIEST, LATEST};
 use crate::requests::Action;
 use crate::status::{Redelivery, summary};
 use crate::verify::samples;
@@ -57,10 +57,7 @@ impl Supervisor {
         let (deadline, quiet_ms) =
             (self.host.now().at.plus_ms(DRY_RUN_MS_MAX), self.link.spec.quiet_ms.min(DRY_RUN_MS_MAX));
         match self.quiet_snapshot(&|it| it.selection(named).unwrap_or_default(), deadline, quiet_ms).await {
-            Ok((_, snapshot, statuses)) => {
-                Ok([self.copy_groups(&snapshot, &statuses, Mode::DryRun).await?, self.orphans(&snapshot).await?]
-                    .concat())
-            }
+            Ok((_, snapshot, statuses)) => self.group_objections(&snapshot, &statuses, Mode::DryRun).await,
             Err(Obstacle::Objections(objections)) => Ok(objections),
             Err(Obstacle::Failed(error)) => Ok(vec![error.message]),
         }
@@ -70,25 +67,20 @@ impl Supervisor {
         let finishing = |it: &Supervisor| it.topics(|phase| phase == Phase::Finishing);
         let (topics, snapshot, statuses) = self.quiet_snapshot(&finishing, deadline, self.link.spec.quiet_ms).await?;
         self.delete_offsets(&snapshot).await?;
-        refuse_if_any(
-            [self.copy_groups(&snapshot, &statuses, Mode::All).await?, self.orphans(&snapshot).await?].concat(),
-        )?;
+        refuse_if_any(self.group_objections(&snapshot, &statuses, Mode::All).await?)?;
         self.copy_acls().await?;
         self.store_progress(&statuses, Some(&snapshot)).await?;
-        self.raise_starts(&statuses, &snapshot.partitions.iter().map(|(name, it)| (name.clone(), it.start)).collect())
-            .await?;
-        let ends = self.source_offsets(&routes(&snapshot), LATEST, false).await?;
-        refuse_if_any(
-            snapshot
-                .partitions
-                .iter()
-                .zip(ends)
-                .filter(|((_, it), end)| it.end != *end)
-                .map(|((name, _), _)| written(name))
-                .collect(),
-        )?;
+        self.raise_starts(&statuses, &snapshot.starts()).await?;
+        let ends = self.source_offsets(&snapshot.routes(), LATEST, false).await?;
+        let moved = snapshot.partitions.iter().zip(ends).filter(|((_, it), end)| it.end != *end);
+        refuse_if_any(moved.map(|((name, _), _)| written(name)).collect())?;
         [Subject::SafePoint, Subject::Acls].into_iter().for_each(|it| self.report(it, Vec::new()));
         Ok(topics)
+    }
+
+    /// Copies the groups in this mode, and returns those whose offsets here would not be the source's.
+    async fn group_objections(&self, snapshot: &Snapshot, statuses: &Statuses, mode: Mode) -> Result<Vec<String>> {
+        Ok([self.copy_groups(snapshot, statuses, mode).await?, self.orphans(snapshot).await?].concat())
     }
 
     /// A snapshot of the selected topics that the copy has reached, and that has not changed for `quiet_ms`.
@@ -102,7 +94,7 @@ impl Supervisor {
         self.statuses().await;
         let whole = Rc::new(self.snapshot(Some(&select(self))).await?);
         let quiet_until = self.host.now().at.plus_ms(quiet_ms);
-        let first = restrict(&whole, &select(self));
+        let first = whole.restricted_to(&select(self));
         refuse_if_any(self.activity(&first).await?)?;
         // Also the other topics, which may have the output of these.
         let (mut statuses, delay) = self.await_copy(&mut Candidate::new(whole, Default::default()), deadline).await;
@@ -116,7 +108,7 @@ impl Supervisor {
         self.host.sleep_until(quiet_until).await;
         let second = self.snapshot(Some(&select(self))).await?;
         let topics = select(self);
-        let second = restrict(&second, &topics);
+        let second = second.restricted_to(&topics);
         let (mut objections, unread) = (changes(&first, &second), self.unread(&second, &statuses));
         objections.extend(self.activity(&second).await?);
         // With equal retention, the clusters differ only in when they delete expired records.
@@ -190,7 +182,7 @@ impl Supervisor {
 
     /// The source's open transactions and running consumers.
     async fn activity(&self, snapshot: &Snapshot) -> Result<Vec<String>> {
-        let stable = self.source_offsets(&routes(snapshot), LATEST, true).await?;
+        let stable = self.source_offsets(&snapshot.routes(), LATEST, true).await?;
         let open = snapshot.partitions.iter().zip(stable).filter(|((_, it), stable)| *stable < it.end);
         let mut objections = Vec::from_iter(open.map(|((name, _), at)| {
             format!(
@@ -227,20 +219,6 @@ fn refuse_if_any(objections: Vec<String>) -> Outcome<()> {
 
 fn written(name: &Name) -> String {
     format!("{} is still being written in the source: stop its producers", title(name))
-}
-
-fn routes(snapshot: &Snapshot) -> Vec<(Name, Route)> {
-    snapshot.partitions.iter().map(|(name, it)| (name.clone(), it.route)).collect()
-}
-
-fn restrict(snapshot: &Snapshot, topics: &BTreeSet<Text>) -> Snapshot {
-    let (mut groups, mut partitions) = ((*snapshot.groups).clone(), snapshot.partitions.clone());
-    partitions.retain(|(topic, _), _| topics.contains(topic));
-    groups.retain(|_, (_, positions)| {
-        positions.retain(|(topic, _), _| topics.contains(topic));
-        !positions.is_empty()
-    });
-    Snapshot { at: snapshot.at, groups: Rc::new(groups), partitions, completeness: Ok(()) }
 }
 
 fn changes(first: &Snapshot, second: &Snapshot) -> Vec<String> {

@@ -148,8 +148,7 @@ impl Supervisor {
         let read = self.copy_schemas().await;
         let read = newest.as_ref().map_err(Error::clone).and_then(|it| it.completeness.clone()).and(read);
         if let (Ok(newest), Ok(())) = (&newest, &read) {
-            let starts = newest.partitions.iter().map(|(name, it)| (name.clone(), it.start)).collect();
-            let starts = std::mem::replace(&mut self.starts, starts);
+            let starts = std::mem::replace(&mut self.starts, newest.starts());
             self.candidate.take_if(|candidate| !candidate.is_reachable(newest));
             self.candidate.get_or_insert_with(|| Candidate::new(newest.clone(), starts));
         }

@@ -32,6 +32,28 @@ pub(super) struct SourcePartition {
 }
 
 impl Snapshot {
+    fn new(at: Timestamp, mut groups: Groups, partitions: BTreeMap<Name, SourcePartition>) -> Snapshot {
+        groups.retain(|_, (_, positions)| {
+            positions.retain(|name, _| partitions.contains_key(name));
+            !positions.is_empty()
+        });
+        Snapshot { at, groups: Rc::new(groups), partitions, completeness: Ok(()) }
+    }
+
+    pub fn restricted_to(&self, topics: &BTreeSet<Text>) -> Snapshot {
+        let mut partitions = self.partitions.clone();
+        partitions.retain(|(topic, _), _| topics.contains(topic));
+        Snapshot::new(self.at, (*self.groups).clone(), partitions)
+    }
+
+    pub fn routes(&self) -> Vec<(Name, Route)> {
+        self.partitions.iter().map(|(name, it)| (name.clone(), it.route)).collect()
+    }
+
+    pub fn starts(&self) -> BTreeMap<Name, Offset> {
+        self.partitions.iter().map(|(name, it)| (name.clone(), it.start)).collect()
+    }
+
     /// Whether the source has the partition, but the group has no position in it.
     pub fn lacks_position(&self, group: &Text, name: &Name) -> bool {
         self.partitions.contains_key(name)
@@ -50,7 +72,7 @@ impl Supervisor {
         if promoted.is_some() {
             completeness.clone()?;
         }
-        let mut groups = groups.map_err(|error| error.context("in the source"))?;
+        let groups = groups.map_err(|error| error.context("in the source"))?;
         let names = topology.topics.values().flat_map(partitions_of);
         let route = |name: Name| Ok((name.clone(), topology.route(&name).map_err(|error| in_source(&name, error))?));
         let all = names.map(route).collect::<Result<Vec<_>>>()?;
@@ -61,11 +83,7 @@ impl Supervisor {
             let deleted_to = start.max(Offset(self.skipped.borrow().get(&name).copied().unwrap_or(0)));
             (name, SourcePartition { route, start, end, deleted_to })
         }));
-        groups.retain(|_, (_, positions)| {
-            positions.retain(|name, _| partitions.contains_key(name));
-            !positions.is_empty()
-        });
-        Ok(Snapshot { at, groups: Rc::new(groups), partitions, completeness })
+        Ok(Snapshot { completeness, ..Snapshot::new(at, groups, partitions) })
     }
 
     pub(super) async fn copy_schemas(&self) -> Result<()> {

@@ -40,7 +40,7 @@ pub(crate) async fn check(
     let work = async |_| {
         while let Some((name, offset)) = next() {
             let outcome = verifier.sample(name, offset..logs[name].end).await;
-            results.borrow_mut().push((name, outcome));
+            results.borrow_mut().push((name, outcome.unwrap_or_else(|error| Outcome::Unknown(error.message))));
         }
     };
     select(join_all((0..CONCURRENT_SAMPLES).map(work)).boxed_local(), host.sleep(TOTAL_MS_MAX)).await;
@@ -65,11 +65,7 @@ pub(crate) async fn check(
 }
 
 impl Verifier<'_> {
-    async fn sample(&self, name: &Name, offsets: Range<i64>) -> Outcome {
-        self.compare_sample(name, offsets).await.unwrap_or_else(|error| Outcome::Unknown(error.message))
-    }
-
-    async fn compare_sample(&self, (topic, index): &Name, Range { start, end }: Range<i64>) -> Result<Outcome> {
+    async fn sample(&self, (topic, index): &Name, Range { start, end }: Range<i64>) -> Result<Outcome> {
         let mut progress = Progress { range: Some((start, end)), next: start, ..Progress::new(topic, index.0) };
         self.compare(&mut progress, SAMPLE_BYTES).await?;
         progress.range = Some((start, progress.next));
