@@ -1,6 +1,7 @@
 //! Shows and changes the configuration of brokers, and checks whether one may stop.
 
 use super::topic_changes::changes;
+use super::topics::config_row;
 use crate::call::Call;
 use crate::error::{ApiError, Doing};
 use crate::reply::{Outcome, Reply};
@@ -21,10 +22,9 @@ pub async fn configs(call: &Call) -> Outcome {
             ConfigSource::BrokerFile => "file",
             _ => "default",
         };
-        json!({
-            "name": config.name, "value": config.value.as_ref().filter(|_| !config.sensitive), "source": source,
-            "read_only": config.read_only, "sensitive": config.sensitive, "documentation": config.documentation,
-        })
+        let mut row = config_row(config, source);
+        row["sensitive"] = config.sensitive.into();
+        row
     });
     Ok(Reply::Json(json!({ "configs": rows.collect::<Value>() })))
 }

@@ -8,7 +8,9 @@ use operations::error::is_denial;
 use operations::health::{Moves, may_be_moving};
 use operations::session::all;
 use std::collections::BTreeMap;
-use vltava_client::{Broker, Error, ErrorCode, LogDir, NodeId, OffsetAt, Overview, Topic, TopicPartition};
+use vltava_client::{
+    Broker, Error, ErrorCode, LogDir, NodeId, OffsetAt, Overview, PartitionIndex, Topic, TopicPartition,
+};
 
 /// The brokers, and the topics that the user may describe.
 pub async fn metadata(call: &Call) -> Result<Overview, ApiError> {
@@ -37,6 +39,11 @@ pub async fn topic(call: &Call, name: &str) -> Result<Topic, ApiError> {
         }
         failed => failed.doing(format!("describing topic `{name}`")),
     }
+}
+
+pub fn check_partition(topic: &Topic, index: PartitionIndex) -> Result<(), ApiError> {
+    let missing = || ApiError::missing(format!("topic `{}` has no partition {index}", topic.name));
+    topic.partition(index).map(drop).ok_or_else(missing)
 }
 
 pub fn partitions(topic: &Topic) -> impl Iterator<Item = TopicPartition> {

@@ -172,8 +172,8 @@ pub async fn produce(call: &Call) -> Outcome {
     let record = ProducerRecord { topic: topic.name.clone(), ..ProducerRecord::default() };
     let record = record_json::from_json(given.to_string().as_bytes(), record, Frontend::Console)
         .map_err(|why| OperationError::usage(format!("record: {why}")))?;
-    if let Some(index) = record.partition.filter(|index| topic.partition(*index).is_none()) {
-        return Err(ApiError::missing(format!("topic `{}` has no partition {index}", topic.name)));
+    if let Some(index) = record.partition {
+        lookup::check_partition(&topic, index)?;
     }
     let record = encoding::encode(call, record).await?;
     // The request limit is above the body limit, so that the broker decides whether a record is too large.

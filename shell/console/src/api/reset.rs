@@ -25,8 +25,7 @@ pub async fn preview(call: &Call) -> Outcome {
     let partition = params.optional_integer("partition", 0..=i32::MAX.into())?.map(PartitionIndex);
     let selected = match (params.optional_text("topic")?, partition) {
         (Some(topic), Some(index)) => {
-            let missing = || ApiError::missing(format!("topic `{topic}` has no partition {index}"));
-            lookup::topic(call, topic).await?.partition(index).ok_or_else(missing)?;
+            lookup::check_partition(&lookup::topic(call, topic).await?, index)?;
             Some(vec![(Text::from(topic), index)])
         }
         (Some(topic), None) => Some(lookup::partitions(&lookup::topic(call, topic).await?).collect()),

@@ -9,7 +9,7 @@ use operations::health::{Moves, replication_factor};
 use operations::text::ids;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
-use vltava_client::{Broker, ConfigSource, OffsetAt, Partition, Resource, Topic, TopicPartition};
+use vltava_client::{Broker, Config, ConfigSource, OffsetAt, Partition, Resource, Topic, TopicPartition};
 
 /// Vltava describes these only when they are set or a request names them. Kafka ignores the names.
 const UNLISTED_CONFIGS: [&str; 1] = ["vltava.remote.backup.enable"];
@@ -90,13 +90,18 @@ pub async fn configs(call: &Call) -> Outcome {
             ConfigSource::Default => "default",
             _ => "broker",
         };
-        let value = config.value.as_ref().filter(|_| !config.sensitive);
-        json!({
-            "name": config.name, "value": value, "source": source, "read_only": config.read_only,
-            "destructive": DESTRUCTIVE_CONFIGS.contains(&config.name.as_str()), "documentation": config.documentation,
-        })
+        let mut row = config_row(config, source);
+        row["destructive"] = DESTRUCTIVE_CONFIGS.contains(&config.name.as_str()).into();
+        row
     });
     Ok(Reply::Json(json!({ "configs": rows.collect::<Value>() })))
+}
+
+pub fn config_row(config: &Config, source: &str) -> Value {
+    json!({
+        "name": config.name, "value": config.value.as_ref().filter(|_| !config.sensitive), "source": source,
+        "read_only": config.read_only, "documentation": config.documentation,
+    })
 }
 
 pub fn partition(partition: &Partition) -> Value {

@@ -23,9 +23,7 @@ pub async fn select(call: &Call, from: &str) -> Result<Selection, ApiError> {
     let params = &call.params;
     let mut topic = lookup::topic(call, params.text("topic")?).await?;
     if let Some(index) = params.optional_integer("partition", 0..=i32::MAX.into())?.map(PartitionIndex) {
-        topic
-            .partition(index)
-            .ok_or_else(|| ApiError::missing(format!("topic `{}` has no partition {index}", topic.name)))?;
+        lookup::check_partition(&topic, index)?;
         topic.partitions.retain(|partition| partition.index == index);
     }
     let offset: Option<i64> = params.optional_integer("offset", 0..=i64::MAX)?;
@@ -45,10 +43,7 @@ pub async fn select(call: &Call, from: &str) -> Result<Selection, ApiError> {
     if let Some(cursor) = cursor.as_ref().filter(|_| from != "end") {
         topic.partitions.retain(|partition| cursor.contains_key(&partition.index.0));
     }
-    let (starts, ends) = tokio::join!(
-        lookup::offsets(call, [&topic], OffsetAt::Earliest),
-        lookup::offsets(call, [&topic], OffsetAt::Latest)
-    );
+    let (starts, ends) = lookup::bounds(call, std::slice::from_ref(&topic)).await;
     let (available, offline): (Vec<TopicPartition>, Vec<TopicPartition>) = lookup::partitions(&topic)
         .partition(|topic_partition| starts.contains_key(topic_partition) && ends.contains_key(topic_partition));
     if !offline.is_empty() {

@@ -8,7 +8,6 @@ pub use transport::{Route, authorization};
 
 use crate::call::Call;
 use crate::error::ApiError;
-use axum::http::StatusCode;
 use operations::schemas::{Error, RegistryClient};
 
 /// A client that acts for the user of this call.
@@ -22,7 +21,7 @@ pub fn failed(doing: String) -> impl Fn(Error) -> ApiError {
         let converted = ApiError::from(error.during(&doing));
         match error {
             Error::Invalid(_) | Error::Refused { status: 400 | 413 | 422, .. } => ApiError::invalid(converted.message),
-            Error::Refused { status: 429, .. } => ApiError::new(StatusCode::TOO_MANY_REQUESTS, converted.message),
+            Error::Refused { status: 429, .. } => ApiError::busy(converted.message),
             Error::Refused { status: 500.., .. } => ApiError::unavailable(converted.message),
             Error::Refused { .. } | Error::Unreachable(_) => converted,
         }
