@@ -17,7 +17,7 @@ impl Call<'_> {
         let versions = match selector {
             None => Vec::from_iter(self.catalog.live_versions(subject)),
             // The first schema of a subject is compatible.
-            Some(Selector::Latest) => Vec::from_iter(self.catalog.live_versions(subject).next_back()),
+            Some(Selector::Latest) => Vec::from_iter(self.catalog.latest(subject)),
             Some(selector) => vec![self.select(subject, selector, false).map(|(place, version)| (place.1, version))?],
         };
         let messages = match self.proposal(subject).and_then(|it| self.require_valid(subject, &it).map(|()| it)) {

@@ -87,8 +87,7 @@ impl Call<'_> {
         let (metadata, rule_set) = (body.metadata.map(Packed::new), body.rule_set.map(Packed::new));
         let Some(text) = body.schema.filter(|text| !text.trim().is_empty()) else {
             self.require(Action::Read, subject)?;
-            let latest =
-                self.catalog.live_versions(subject).next_back().filter(|_| metadata.is_some() || rule_set.is_some());
+            let latest = self.catalog.latest(subject).filter(|_| metadata.is_some() || rule_set.is_some());
             let latest = latest.ok_or_else(|| ApiError::invalid_schema("the schema is empty"))?.1;
             return Ok(Stored { metadata, rule_set, ..(*latest.stored).clone() });
         };
@@ -109,9 +108,7 @@ impl Call<'_> {
         for reference in &mut stored.references {
             let subject = Subject::within(&stored.context, &reference.subject);
             self.require(Action::Read, &subject)?;
-            if let Some((latest, _)) =
-                self.catalog.live_versions(&subject).next_back().filter(|_| reference.version == -1)
-            {
+            if let Some((latest, _)) = self.catalog.latest(&subject).filter(|_| reference.version == -1) {
                 reference.version = latest;
             }
         }
@@ -160,7 +157,7 @@ impl Call<'_> {
         if schema.new_flaw(None).is_none() {
             return Ok(());
         }
-        let latest = self.catalog.live_versions(subject).next_back();
+        let latest = self.catalog.latest(subject);
         let latest = latest.map(|(_, version)| self.parse(&version.stored)).transpose()?.and_then(Result::ok);
         match schema.new_flaw(latest.as_ref()) {
             Some(flaw) if !self.is_stored(proposal)? => Err(ApiError::invalid_schema(flaw)),
@@ -171,7 +168,7 @@ impl Call<'_> {
     /// The proposal with the metadata and rules that it inherits from the latest version and from the configuration.
     pub(super) fn completed(&self, subject: &Subject, proposal: &Proposal) -> Result<Stored, ApiError> {
         let (given, config) = (&proposal.stored, &proposal.config);
-        let latest = self.catalog.live_versions(subject).next_back().map(|(_, version)| &version.stored);
+        let latest = self.catalog.latest(subject).map(|(_, version)| &version.stored);
         let invalid = |why| ApiError::not_permitted(format!("in the configuration of '{subject}', {why}"));
         let metadata = given.metadata().or_else(|| latest?.metadata());
         let metadata = [

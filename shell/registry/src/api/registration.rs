@@ -105,7 +105,7 @@ impl<'a> Call<'a> {
         proposal: &Proposal,
         completed: &Stored,
     ) -> Result<Option<(i32, &'a Version)>, ApiError> {
-        let latest = self.catalog.live_versions(subject).next_back().map(|(number, _)| number);
+        let latest = self.catalog.latest(subject).map(|(number, _)| number);
         let versions = self.catalog.live_versions(subject).filter(|(number, version)| {
             let wanted = proposal.version.map(|wanted| if wanted == -1 { latest } else { Some(wanted) });
             proposal.id.is_none_or(|id| id == version.id) && wanted.is_none_or(|wanted| wanted == Some(*number))

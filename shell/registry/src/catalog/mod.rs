@@ -123,6 +123,11 @@ impl Catalog {
         self.versions(subject).filter(|(_, version)| !version.is_deleted)
     }
 
+    /// The last version that is not deleted.
+    pub(crate) fn latest(&self, subject: &Subject) -> Option<(i32, &Version)> {
+        self.live_versions(subject).next_back()
+    }
+
     /// By subject and version, including deleted ones.
     pub(crate) fn all_versions(&self) -> impl Iterator<Item = (&Place, &Version)> {
         self.versions.iter()

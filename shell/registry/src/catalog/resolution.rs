@@ -14,7 +14,7 @@ impl Catalog {
     /// The version of each reference. Other registries may have stored -1 for the latest.
     pub(crate) fn targets(&self, stored: &Stored) -> impl Iterator<Item = Place> {
         stored.targets().map(|(subject, number)| {
-            let latest = (number == -1).then(|| self.live_versions(&subject).next_back()).flatten();
+            let latest = (number == -1).then(|| self.latest(&subject)).flatten();
             (subject, latest.map_or(number, |(latest, _)| latest))
         })
     }
