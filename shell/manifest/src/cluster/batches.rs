@@ -43,7 +43,7 @@ impl AdminRequest for DescribeConfigs<'_> {
             Response::DescribeConfigs(response) if response.results.len() == self.0.len() => {
                 Ok(response.results.iter().map(|it| (it.resource_name.detached(), configs(it))).collect())
             }
-            _ => Err(unexpected()),
+            _ => Err(Refused::foreign()),
         }
     }
 }
@@ -93,7 +93,7 @@ impl AdminRequest for CreateTopics<'_> {
     }
 
     fn read(&self, response: Response) -> Result<(), Refused> {
-        let Response::CreateTopics(response) = response else { return Err(unexpected()) };
+        let Response::CreateTopics(response) = response else { return Err(Refused::foreign()) };
         // An earlier attempt or another node has created it. The next plan shows whether it differs.
         let mut results = response.topics.iter().filter(|it| it.error_code != ErrorCode::TOPIC_ALREADY_EXISTS);
         results.try_for_each(|it| check(&it.name, it.error_code, it.error_message.as_ref()))
@@ -134,7 +134,7 @@ impl AdminRequest for AlterConfigs<'_> {
     }
 
     fn read(&self, response: Response) -> Result<(), Refused> {
-        let Response::IncrementalAlterConfigs(response) = response else { return Err(unexpected()) };
+        let Response::IncrementalAlterConfigs(response) = response else { return Err(Refused::foreign()) };
         response.responses.iter().try_for_each(|it| check(&it.resource_name, it.error_code, it.error_message.as_ref()))
     }
 }
@@ -145,8 +145,4 @@ pub fn check(topic: &str, code: ErrorCode, message: Option<&Text>) -> Result<(),
     }
     let why = message.filter(|it| !it.is_empty()).map(|it| format!(": {it}")).unwrap_or_default();
     Err(Refused { code, message: Some(format!("topic {topic}{why}")) })
-}
-
-fn unexpected() -> Refused {
-    Refused { code: ErrorCode::UNKNOWN_SERVER_ERROR, message: Some("unexpected response from the broker".to_owned()) }
 }
