@@ -3,7 +3,7 @@
 //! 1 has prefixed patterns (KIP-290), 2 is flexible, 3 has the User resource type (KIP-373).
 
 use super::authorization::Caller;
-use super::{Outcome, Request, Shard, ShardOp, Step, error_fields};
+use super::{Outcome, Request, Shard, ShardOp, Step};
 use ::metadata::Refused;
 use ::metadata::acl::{Acl, CLUSTER, Filter, Operation, ResourceType};
 use ::metadata::controller::{Command, Reply};
@@ -36,8 +36,7 @@ pub(crate) fn start_describe(shard: &mut Shard, request: Request, body: Describe
         permission_type: body.permission_type,
     };
     if let Err(refused) = enabled(shard).and_then(|()| known(&filter)) {
-        shard.context.metrics.error(request.key, refused.code);
-        let (error_code, error_message) = error_fields(Err(refused));
+        let (error_code, error_message) = request.counted_error(shard, Err(refused));
         return request.reply(&DescribeAclsResponse { error_code, error_message, ..Default::default() });
     }
     let mut found: BTreeMap<(i8, &Text, i8), Vec<AclDescription>> = BTreeMap::new();
@@ -125,8 +124,7 @@ fn acl(creation: AclCreation) -> Result<Acl, Refused> {
 
 fn created(shard: &mut Shard, request: &Request, results: Vec<Result<(), Refused>>) -> Step {
     let result = |result| {
-        let (error_code, error_message) = error_fields(result);
-        shard.context.metrics.error(request.key, error_code);
+        let (error_code, error_message) = request.counted_error(shard, result);
         AclCreationResult { error_code, error_message, ..Default::default() }
     };
     let results = results.into_iter().map(result).collect();
@@ -175,8 +173,7 @@ fn deleted(shard: &mut Shard, request: &Request, results: Vec<Result<Vec<Acl>, R
     };
     let result = |result: Result<Vec<Acl>, Refused>| {
         let (acls, result) = result.map_or_else(|refused| (Vec::new(), Err(refused)), |acls| (acls, Ok(())));
-        let (error_code, error_message) = error_fields(result);
-        shard.context.metrics.error(request.key, error_code);
+        let (error_code, error_message) = request.counted_error(shard, result);
         let matching_acls = acls.into_iter().map(matching).collect();
         DeleteAclsFilterResult { error_code, error_message, matching_acls, ..Default::default() }
     };

@@ -252,33 +252,29 @@ fn preprocess(
         may.map_err(|code| Refused::new(code, code.to_string()))
     };
     for ResourceChange { kind, name, change } in requested {
-        let resource = ResourceKind::from_code(kind).map(|kind| Resource::new(kind, name.clone()));
-        if let Some(resource) = resource
-            && let Err(may_not) = may(&resource).and_then(|()| check_locally(shard, request, &resource, &change))
-        {
-            done.push(resource_result(resource, Err(may_not)));
+        let Some(known) = ResourceKind::from_code(kind) else {
+            let error_message = Some(Text::from(format!("resource type {kind} is unknown")));
+            done.push(ResourceResult { kind, name, error_code: ErrorCode::INVALID_REQUEST, error_message });
             continue;
-        }
-        match ResourceKind::from_code(kind) {
-            Some(ResourceKind::BrokerLogger) => {
-                let node = &shard.context.node;
-                let result = match &change {
-                    ConfigChange::Incremental(operations) => {
-                        loggers::alter((node.id, &node.loggers), &name, operations, validate_only)
-                    }
-                    ConfigChange::Refused(refused) => Err(refused.clone()),
-                    // Kafka's error message.
-                    ConfigChange::Replace(_) => {
-                        Err(Refused::new(ErrorCode::INVALID_REQUEST, format!("Unknown resource type {kind}")))
-                    }
-                };
-                done.push(resource_result(Resource::new(ResourceKind::BrokerLogger, name), result));
-            }
-            Some(known) => changes.push((Resource::new(known, name), change)),
-            None => {
-                let error_message = Some(Text::from(format!("resource type {kind} is unknown")));
-                done.push(ResourceResult { kind, name, error_code: ErrorCode::INVALID_REQUEST, error_message });
-            }
+        };
+        let resource = Resource::new(known, name);
+        if let Err(refused) = may(&resource).and_then(|()| check_locally(shard, request, &resource, &change)) {
+            done.push(resource_result(resource, Err(refused)));
+        } else if known == ResourceKind::BrokerLogger {
+            let node = &shard.context.node;
+            let result = match change {
+                ConfigChange::Incremental(operations) => {
+                    loggers::alter((node.id, &node.loggers), &resource.name, &operations, validate_only)
+                }
+                ConfigChange::Refused(refused) => Err(refused),
+                // Kafka's error message.
+                ConfigChange::Replace(_) => {
+                    Err(Refused::new(ErrorCode::INVALID_REQUEST, format!("Unknown resource type {kind}")))
+                }
+            };
+            done.push(resource_result(resource, result));
+        } else {
+            changes.push((resource, change));
         }
     }
     (done, changes)

@@ -1,7 +1,7 @@
 //! DescribeClientQuotas and AlterClientQuotas 0 and 1 (KIP-546).
 
 use super::authorization::Caller;
-use super::{Outcome, Request, Shard, ShardOp, Step, error_fields};
+use super::{Outcome, Request, Shard, ShardOp, Step};
 use ::metadata::Refused;
 use ::metadata::acl::Operation;
 use ::metadata::controller::{Command, QuotaChange, Reply};
@@ -128,8 +128,7 @@ pub(crate) fn start_alter(shard: &mut Shard, request: Request, body: AlterClient
 
 fn altered(shard: &mut Shard, request: &Request, entities: Vec<Entity>, results: Vec<Result<(), Refused>>) -> Step {
     let entry = |(entity, result): (Entity, _)| {
-        let (error_code, error_message) = error_fields(result);
-        shard.context.metrics.error(request.key, error_code);
+        let (error_code, error_message) = request.counted_error(shard, result);
         let part = |(entity_type, entity_name)| alter_client_quotas_response::EntityData {
             entity_type,
             entity_name,

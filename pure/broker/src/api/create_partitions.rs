@@ -3,7 +3,7 @@
 //! 2 is flexible, 3 can be throttled by a quota (KIP-599).
 
 use super::authorization::Caller;
-use super::{Outcome, Request, Shard, ShardOp, Step, error_fields};
+use super::{Outcome, Request, Shard, ShardOp, Step};
 use ::metadata::Refused;
 use ::metadata::acl::{Operation, ResourceType};
 use ::metadata::controller::{Command, NewPartitions, Reply};
@@ -27,8 +27,7 @@ pub(crate) fn start(shard: &mut Shard, request: Request, mut body: CreatePartiti
             other => other.refuse_all(names),
         };
         let topic_result = |(name, result)| {
-            let (error_code, error_message) = error_fields(result);
-            shard.context.metrics.error(request.key, error_code);
+            let (error_code, error_message) = request.counted_error(shard, result);
             CreatePartitionsTopicResult { name, error_code, error_message, ..Default::default() }
         };
         let results = results.into_iter().chain(refused).map(topic_result).collect();

@@ -88,46 +88,53 @@ pub(crate) fn start_create(shard: &mut Shard, request: Request, body: CreateDele
 }
 
 pub(crate) fn start_renew(shard: &mut Shard, request: Request, body: RenewDelegationTokenRequest) -> Step {
-    let refuse = |shard: &mut Shard, request: &Request, error_code| {
-        shard.context.metrics.error(request.key, error_code);
-        request.reply(&RenewDelegationTokenResponse { error_code, expiry_timestamp_ms: -1, ..Default::default() })
-    };
-    let token = match owned(shard, &request, &body.hmac) {
-        Ok(token) => token,
-        Err(code) => return refuse(shard, &request, code),
-    };
-    let max_ms = renewal_ms(shard);
-    let period = if body.renew_period_ms > 0 { max_ms.min(body.renew_period_ms) } else { max_ms };
-    let expiry_timestamp_ms = token.max_timestamp.min(shard.context.now.wall.0.saturating_add(period));
-    let token = DelegationTokenRecord { expiration_timestamp: expiry_timestamp_ms, ..token };
-    Step::one(ShardOp::controller(Command::SetToken(Box::new(token))), move |shard, outcome| match failure(outcome) {
-        None => request.reply(&RenewDelegationTokenResponse { expiry_timestamp_ms, ..Default::default() }),
-        Some(code) => refuse(shard, &request, code),
+    let change = owned(shard, &request, &body.hmac).map(|token| {
+        let max_ms = renewal_ms(shard);
+        let period = if body.renew_period_ms > 0 { max_ms.min(body.renew_period_ms) } else { max_ms };
+        expire_in(shard, token, period)
+    });
+    change_expiry(shard, request, change, |error_code, expiry_timestamp_ms| RenewDelegationTokenResponse {
+        error_code,
+        expiry_timestamp_ms,
+        ..Default::default()
     })
 }
 
 pub(crate) fn start_expire(shard: &mut Shard, request: Request, body: ExpireDelegationTokenRequest) -> Step {
-    let refuse = |shard: &mut Shard, request: &Request, error_code| {
-        shard.context.metrics.error(request.key, error_code);
-        request.reply(&ExpireDelegationTokenResponse { error_code, expiry_timestamp_ms: -1, ..Default::default() })
-    };
-    let token = match owned(shard, &request, &body.hmac) {
-        Ok(token) => token,
-        Err(code) => return refuse(shard, &request, code),
-    };
     // A negative period expires the token at once, and is echoed in the response.
-    let (command, expiry_timestamp_ms) = match body.expiry_time_period_ms {
+    let change = owned(shard, &request, &body.hmac).map(|token| match body.expiry_time_period_ms {
         period @ ..0 => (Command::RemoveTokens { ids: vec![token.token_id] }, period),
-        period => {
-            let until = token.max_timestamp.min(shard.context.now.wall.0.saturating_add(period));
-            let token = DelegationTokenRecord { expiration_timestamp: until, ..token };
-            (Command::SetToken(Box::new(token)), until)
-        }
-    };
-    Step::one(ShardOp::controller(command), move |shard, outcome| match failure(outcome) {
-        None => request.reply(&ExpireDelegationTokenResponse { expiry_timestamp_ms, ..Default::default() }),
-        Some(code) => refuse(shard, &request, code),
+        period => expire_in(shard, token, period),
+    });
+    change_expiry(shard, request, change, |error_code, expiry_timestamp_ms| ExpireDelegationTokenResponse {
+        error_code,
+        expiry_timestamp_ms,
+        ..Default::default()
     })
+}
+
+/// The command that makes a token expire after this period, and its new expiry time.
+fn expire_in(shard: &Shard, token: DelegationTokenRecord, period_ms: i64) -> (Command, i64) {
+    let until = token.max_timestamp.min(shard.context.now.wall.0.saturating_add(period_ms));
+    (Command::SetToken(Box::new(DelegationTokenRecord { expiration_timestamp: until, ..token })), until)
+}
+
+/// Runs the command, and responds with the expiry time.
+fn change_expiry<M: wire::Body + 'static>(
+    shard: &mut Shard,
+    request: Request,
+    change: Result<(Command, i64), ErrorCode>,
+    response: fn(ErrorCode, i64) -> M,
+) -> Step {
+    match change {
+        Ok((command, expiry_ms)) => {
+            Step::one(ShardOp::controller(command), move |shard, outcome| match failure(outcome) {
+                None => request.reply(&response(ErrorCode::NONE, expiry_ms)),
+                Some(code) => request.reply_counted(shard, code, &response(code, -1)),
+            })
+        }
+        Err(code) => request.reply_counted(shard, code, &response(code, -1)),
+    }
 }
 
 pub(crate) fn start_describe(shard: &mut Shard, request: Request, body: DescribeDelegationTokenRequest) -> Step {

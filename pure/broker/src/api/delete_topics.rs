@@ -4,7 +4,7 @@
 
 use super::authorization::Caller;
 use super::split_request::Split;
-use super::{Outcome, Request, Shard, ShardOp, Step, error_fields};
+use super::{Outcome, Request, Shard, ShardOp, Step};
 use crate::interface::operation::UPLOAD_WAIT_MAX_MS;
 use crate::requests::forwarding::Route;
 use crate::shard::requests::FinalUploads;
@@ -90,8 +90,7 @@ pub(crate) fn start(shard: &mut Shard, request: Request, body: DeleteTopicsReque
         });
     } else {
         for topic in &topics {
-            let known = || shard.context.image.topic(topic.id).map(|topic| topic.name.clone());
-            if let Some(name) = topic.name.clone().or_else(known) {
+            if let Some(name) = topic.name.clone().or_else(|| shard.topic_name(topic.id)) {
                 caller.changes_topic(shard, Operation::Delete, &name);
             }
         }
@@ -116,8 +115,7 @@ pub(crate) fn start(shard: &mut Shard, request: Request, body: DeleteTopicsReque
 
 fn respond(shard: &mut Shard, request: &Request, results: Vec<(TopicName, Result<(), Refused>)>) -> Step {
     let topic_result = |(TopicName { name, id: topic_id }, result)| {
-        let (error_code, error_message) = error_fields(result);
-        shard.context.metrics.error(request.key, error_code);
+        let (error_code, error_message) = request.counted_error(shard, result);
         DeletableTopicResult { name, topic_id, error_code, error_message, ..Default::default() }
     };
     let responses = results.into_iter().map(topic_result).collect();

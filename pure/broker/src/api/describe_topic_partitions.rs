@@ -28,19 +28,15 @@ pub(crate) fn start(shard: &mut Shard, request: Request, body: DescribeTopicPart
     let mut left = limit.min(shard.context.settings.describe_partitions_max());
     let mut response = DescribeTopicPartitionsResponse::default();
     let unreachable = shard.brokers_out_of_reach(request.slot.connection);
-    let all = body.topics.is_empty();
-    let (caller, mut hidden) = (Caller::of(shard, &request), Vec::new());
-    let names: BTreeSet<Text> = if all {
+    let caller = Caller::of(shard, &request);
+    let (names, hidden): (BTreeSet<Text>, BTreeSet<Text>) = if body.topics.is_empty() {
         let names = shard.context.image.topics_from(&from_topic).map(|topic| topic.name.clone());
         let seen = names.filter(|name| caller.sees(shard, Operation::Describe, ResourceType::Topic, name));
-        seen.take(left + 1).collect()
+        (seen.take(left + 1).collect(), BTreeSet::new())
     } else {
         let named: BTreeSet<Text> = body.topics.into_iter().map(|topic| topic.name).collect();
         let named = named.into_iter().filter(|name| *name >= from_topic);
-        let (seen, others) =
-            named.partition(|name| caller.may(shard, Operation::Describe, ResourceType::Topic, name).is_ok());
-        hidden = Vec::from_iter::<BTreeSet<Text>>(others);
-        seen
+        named.partition(|name| caller.may(shard, Operation::Describe, ResourceType::Topic, name).is_ok())
     };
     for name in names {
         let first = if name == from_topic { from_partition } else { 0 };

@@ -459,6 +459,17 @@ impl Request {
         self.reply(response)
     }
 
+    /// As `error_fields`, and counts the error code in the metrics.
+    pub fn counted_error(
+        &self,
+        shard: &mut Shard,
+        result: Result<(), ::metadata::Refused>,
+    ) -> (ErrorCode, Option<Text>) {
+        let (code, message) = error_fields(result);
+        shard.context.metrics.error(self.key, code);
+        (code, message)
+    }
+
     /// Counts the error codes of a response's entries in the metrics.
     pub fn count_errors(&self, shard: &mut Shard, codes: impl Iterator<Item = ErrorCode>) {
         codes.for_each(|code| shard.context.metrics.error(self.key, code));

@@ -60,7 +60,7 @@ pub(super) fn verify(
             continue;
         };
         let partition = partitions.get(at).copied().flatten();
-        let name = partition.and_then(|partition| Some(shard.context.image.topic(partition.topic)?.name.clone()));
+        let name = partition.and_then(|partition| shard.topic_name(partition.topic));
         let (Some(partition), Some(name)) = (partition, name) else {
             *outcome = Outcome::refused(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, "");
             continue;

@@ -3,7 +3,7 @@
 //! Clients send salted passwords. Only the keys derived from them are stored.
 
 use super::authorization::Caller;
-use super::{Outcome, Request, Shard, ShardOp, Step, error_fields};
+use super::{Outcome, Request, Shard, ShardOp, Step};
 use ::metadata::acl::Operation;
 use ::metadata::controller::{Command, PasswordChange, Reply};
 use ::metadata::users::{SCRAM_SHA_256, SCRAM_SHA_512};
@@ -126,8 +126,7 @@ fn change(new: &ScramCredentialUpsertion) -> PasswordChange {
 
 fn altered(shard: &mut Shard, request: &Request, results: Vec<(Text, Result<(), Refused>)>) -> Step {
     let result = |(user, result)| {
-        let (error_code, error_message) = error_fields(result);
-        shard.context.metrics.error(request.key, error_code);
+        let (error_code, error_message) = request.counted_error(shard, result);
         AlterUserScramCredentialsResult { user, error_code, error_message, ..Default::default() }
     };
     let results = results.into_iter().map(result).collect();

@@ -57,6 +57,15 @@ impl<S> Step<S> {
         })
     }
 
+    /// Waits for the first outcome or the deadline, then continues.
+    pub fn first(
+        shard_ops: Vec<ShardOp>,
+        deadline: Instant,
+        then: impl FnOnce(&mut S, Vec<Outcome>) -> Step<S> + Send + 'static,
+    ) -> Step<S> {
+        Step::Call(Call { shard_ops, until: Until::First(deadline), then: Box::new(then) })
+    }
+
     /// Waits until `time`, then continues.
     pub fn at(time: Instant, then: impl FnOnce(&mut S) -> Step<S> + Send + 'static) -> Step<S> {
         Step::Call(Call { shard_ops: Vec::new(), until: Until::Time(time), then: Box::new(|shard, _| then(shard)) })

@@ -41,7 +41,7 @@ impl Shard {
         let Some(address) = self.context.broker_address(leader) else {
             return Ready(Outcome::refused(ErrorCode::LEADER_NOT_AVAILABLE, ""));
         };
-        let name = |topic| self.context.image.topic(topic).map(|topic| topic.name.clone()).unwrap_or_default();
+        let name = |topic| self.topic_name(topic).unwrap_or_default();
         let named: Vec<(Text, i32)> = partitions.iter().map(|one| (name(one.topic), one.partition.0)).collect();
         let encoded = rpc::encode_end_offsets(&self.context, &address, &named);
         let then = Box::new(move |shard: &mut Shard, response| {

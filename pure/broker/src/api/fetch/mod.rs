@@ -14,11 +14,9 @@ use super::{Outcome, PartitionOp, Request, Shard, ShardOp, Step, quorum, racks};
 use crate::interface::operation::FollowerActivity;
 use crate::interface::rpc::{CONSUMERS_TAG, FULL_TAG};
 use crate::raft::is_of_metadata;
-use crate::requests::calls::Until;
 use crate::requests::fetch_session::{
     Listing, Offsets, Part, PartKey, PartitionRequest, PartitionResponse, Reader, SessionRequest, TopicKey,
 };
-use crate::shard::requests::Call;
 use ::metadata::acl::{Operation, ResourceType};
 use ::metadata::quotas::Limit;
 use replica::{Fetcher, Isolation, Read, ReplicaView, Slice};
@@ -66,8 +64,7 @@ pub(crate) fn start(shard: &mut Shard, request: Request, body: FetchRequest) -> 
     }
     if is_of_metadata(&body) {
         if let Err(error_code) = caller.may_on_cluster(shard, Operation::ClusterAction) {
-            shard.context.metrics.error(request.key, error_code);
-            return request.reply(&FetchResponse { error_code, ..Default::default() });
+            return request.reply_counted(shard, error_code, &FetchResponse { error_code, ..Default::default() });
         }
         return super::authorization::refuse_unless_node(shard, &request)
             .unwrap_or_else(|| quorum::start(shard, request, body));
@@ -123,8 +120,7 @@ pub(crate) fn start(shard: &mut Shard, request: Request, body: FetchRequest) -> 
     let opened = match opened {
         Ok(opened) => opened,
         Err(error_code) => {
-            shard.context.metrics.error(request.key, error_code);
-            return request.reply(&FetchResponse { error_code, ..Default::default() });
+            return request.reply_counted(shard, error_code, &FetchResponse { error_code, ..Default::default() });
         }
     };
     let max_bytes = u64::try_from(body.max_bytes).unwrap_or(0).min(shard.context.settings.fetch.max_bytes);
@@ -345,9 +341,8 @@ fn consider(shard: &mut Shard, mut fetching: Box<PendingFetch>, outcomes: Vec<Ou
             session.note_idle(&part.key, offsets);
         }
     }
-    let (shard_ops, until) =
-        (vec![ShardOp::AwaitChange { session: fetching.session }], Until::First(fetching.deadline));
-    Step::Call(Call { shard_ops, until, then: Box::new(move |shard, _| read(shard, fetching)) })
+    let (change, deadline) = (ShardOp::AwaitChange { session: fetching.session }, fetching.deadline);
+    Step::first(vec![change], deadline, move |shard, _| read(shard, fetching))
 }
 
 fn offsets_of(&Slice { high_watermark, last_stable_offset, log_start_offset, .. }: &Slice) -> Offsets {

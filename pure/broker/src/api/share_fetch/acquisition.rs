@@ -8,9 +8,8 @@ use super::{acknowledgements, session};
 use crate::api::authorization::Caller;
 use crate::interface::operation::{Outcome, ShardOp};
 use crate::interface::share::{Action, FetchLimits, Fetched, Member, Op, Reply, SessionId, SessionView, Wakeup};
-use crate::requests::calls::Until;
 use crate::shard::Shard;
-use crate::shard::requests::{Call, Step};
+use crate::shard::requests::Step;
 use ::metadata::Refused;
 use types::{ErrorCode, Instant, ShardId, TopicPartition};
 
@@ -147,11 +146,10 @@ impl PendingFetch {
         if shard_ops.is_empty() || now >= deadline || shard.context.stopping {
             return self.response.send(shard);
         }
-        let then = move |shard: &mut Shard, outcomes: Vec<Outcome>| {
+        Step::first(shard_ops, deadline, move |shard, outcomes| {
             let has_ended = outcomes.iter().any(|outcome| matches!(outcome, Outcome::Refused { .. }));
             if has_ended { self.response.send(shard) } else { self.attempt(shard) }
-        };
-        Step::Call(Call { shard_ops, until: Until::First(deadline), then: Box::new(then) })
+        })
     }
 
     /// The shards of the partitions, in the order of their first partition.

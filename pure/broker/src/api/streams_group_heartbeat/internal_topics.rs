@@ -4,7 +4,6 @@
 
 use super::{Caller, Outcome, Request, Shard, Step, respond};
 use crate::interface::operation::{ControllerOp, ShardOp};
-use crate::requests::calls::{Call, Until};
 use crate::requests::quotas::Client;
 use ::metadata::config::REMOTE_TOPIC_ID;
 use ::metadata::controller::{NewTopic, Reply};
@@ -36,14 +35,10 @@ impl Creation {
         }
         let names: Vec<Text> = topics.iter().map(|topic| topic.name.clone()).collect();
         let create = ControllerOp::CreateInternal(topics.into_iter().map(new_topic).collect());
-        let then = move |shard: &mut Shard, outcomes: Vec<Outcome>| {
+        let deadline = shard.context.now.at.plus_ms(WAIT_MS);
+        Step::first(vec![ShardOp::Controller(Box::new(create))], deadline, move |shard, outcomes| {
             errors.extend(failures(outcomes.into_iter().next().unwrap_or(Outcome::Pending), names));
             self.finish(shard, summary(&errors))
-        };
-        Step::Call(Call {
-            shard_ops: vec![ShardOp::Controller(Box::new(create))],
-            until: Until::First(shard.context.now.at.plus_ms(WAIT_MS)),
-            then: Box::new(then),
         })
     }
 
