@@ -37,14 +37,14 @@ pub struct ApiMetrics {
 }
 
 impl ApiMetrics {
-    fn note_request(&mut self, version: i16, bytes: usize) {
+    pub(crate) fn note_request(&mut self, version: i16, bytes: usize) {
         self.requests += 1;
         self.versions[usize::from(version.unsigned_abs()).min(VERSIONS_MAX - 1)] += 1;
         self.request_bytes += bytes as u64;
     }
 
     /// `times` holds when the request arrived, when it started, and when its response was ready and was sent.
-    fn note_response(&mut self, times: [Instant; 4], bytes: u64) {
+    pub(crate) fn note_response(&mut self, times: [Instant; 4], bytes: u64) {
         let between = |from: usize, to: usize| times[to].0.saturating_sub(times[from].0);
         self.response_bytes += bytes;
         self.total.note(between(0, 3));
@@ -402,6 +402,7 @@ pub(crate) struct ResponseMarks {
 pub(crate) struct Counters {
     pub keys: BTreeMap<ApiKey, ApiMetrics>,
     pub errors: BTreeMap<(ApiKey, ErrorCode), u64>,
+    /// These are counted in `keys` too.
     pub follower_fetches: ApiMetrics,
     pub raft_channel: RaftChannelMetrics,
     pub bytes_appended: u64,
@@ -481,17 +482,8 @@ impl Counters {
         self.keys.entry(key).or_default().note_request(version, bytes);
     }
 
-    /// Counts a Fetch request, which `request` has counted, as a follower's.
-    pub fn follower_request(&mut self, version: i16, bytes: usize) {
-        self.follower_fetches.note_request(version, bytes);
-    }
-
     pub fn responded(&mut self, key: ApiKey, times: [Instant; 4], bytes: u64) {
         self.keys.entry(key).or_default().note_response(times, bytes);
-    }
-
-    pub fn responded_to_follower(&mut self, times: [Instant; 4], bytes: u64) {
-        self.follower_fetches.note_response(times, bytes);
     }
 
     /// Counts a request that was throttled by a quota.

@@ -3,7 +3,7 @@
 
 use crate::context::Context;
 use crate::interface::audit::{AuditAction, AuditEvent, AuditFilter};
-use crate::interface::{Level, LogFields, Output};
+use crate::interface::{Level, Output};
 use crate::requests::cache::Cache;
 use bytes::Bytes;
 use metadata::Image;
@@ -177,7 +177,7 @@ impl AuthorizationCache {
     /// Writes the queued denials and audit events.
     pub fn flush_logs(&mut self, context: &mut Context) {
         for text in self.refused.get_mut().drain(..) {
-            context.log_about(LogFields::default(), Level::Info, text);
+            context.log(Level::Info, text);
         }
         for event in self.events.get_mut().drain(..) {
             context.out.push(Output::Audit(Box::new(event)));

@@ -270,7 +270,7 @@ impl Connections {
 
     pub fn identify_client(&mut self, connection: ConnId, client_id: &str, is_node: bool) {
         let Some(Session { meter, peer, .. }) = self.sessions.get_mut(&connection) else { return };
-        if meter.has_client_id() {
+        if meter.client_id().is_some() {
             self.usage.collect(meter, &peer.requester);
         }
         meter.set_client_id(client_id);
@@ -380,7 +380,7 @@ impl Connections {
             && slot.key == ApiKey::Fetch
         {
             slot.is_follower_fetch = true;
-            context.metrics.follower_request(request.version, request.bytes);
+            context.metrics.follower_fetches.note_request(request.version, request.bytes);
         }
     }
 
@@ -420,7 +420,7 @@ impl Connections {
             context.metrics.responded(first.key, times, bytes);
             session.meter.counts[Counter::BytesOut] += bytes;
             if first.is_follower_fetch {
-                context.metrics.responded_to_follower(times, bytes);
+                context.metrics.follower_fetches.note_response(times, bytes);
             }
             if let Some((client, version)) = first.client {
                 let took_ms = context.now.at.0.saturating_sub(first.received.0) as f64 / 1000.0;

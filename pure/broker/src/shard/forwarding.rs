@@ -55,25 +55,16 @@ impl Shard {
     /// Redirects a request that was pending when this node lost controller leadership. Returns false if it is not a
     /// controller request, or has timed out.
     pub(crate) fn redirect_to_new_controller(&mut self, slot: SlotId) -> bool {
-        match self.connections.kept(slot) {
-            Some(RetainedRequest { started, .. }) if self.context.now.at >= started.plus_ms(CONTROLLER_WAIT_MS) => {
-                return false;
-            }
-            Some(RetainedRequest { key: ApiKey::Envelope, frame, .. }) => {
-                let envelope = (self.api.open)(slot, frame).ok().map(|(request, _)| request);
-                match envelope {
-                    Some(request) => self.run(slot, (self.api.refuse_envelope)(&request)),
-                    None => return false,
-                }
-            }
-            Some(RetainedRequest { frame, .. }) => {
-                let opened = (self.api.open)(slot, frame.clone());
-                match opened.map(|(request, body)| (self.api.route)(self, &request, &body)) {
-                    Ok(Route::Controller(remainder)) => self.forward(slot, frame, remainder),
-                    Ok(Route::Local) | Err(_) => return false,
-                }
-            }
-            None => return false,
+        let Some(RetainedRequest { key, frame, started }) = self.connections.kept(slot) else { return false };
+        if self.context.now.at >= started.plus_ms(CONTROLLER_WAIT_MS) {
+            return false;
+        }
+        let Ok((request, body)) = (self.api.open)(slot, frame.clone()) else { return false };
+        if key == ApiKey::Envelope {
+            self.run(slot, (self.api.refuse_envelope)(&request));
+        } else {
+            let Route::Controller(remainder) = (self.api.route)(self, &request, &body) else { return false };
+            self.forward(slot, frame, remainder);
         }
         true
     }

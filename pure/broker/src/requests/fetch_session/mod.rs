@@ -107,6 +107,10 @@ struct Incremental {
 }
 
 impl Incremental {
+    fn is_idle(&self, now: Instant) -> bool {
+        now.ms_since(self.used) >= EVICT_AFTER_MS
+    }
+
     fn resize(&mut self, bytes: usize, follower_bytes: &AtomicUsize) {
         if self.is_of_follower && bytes != self.memory.bytes() {
             follower_bytes.fetch_add(bytes.wrapping_sub(self.memory.bytes()), Relaxed);
@@ -214,8 +218,8 @@ impl Sessions {
 
     /// Closes the sessions that followers have abandoned, as they do when their shards regroup.
     pub fn expire_followers(&mut self, now: Instant) {
-        let is_idle = |it: &Incremental| it.is_of_follower && now.ms_since(it.used) >= EVICT_AFTER_MS;
-        for id in Vec::from_iter(self.sessions.iter().filter(|(_, it)| is_idle(it)).map(|(id, _)| *id)) {
+        let idle = self.sessions.iter().filter(|(_, session)| session.is_of_follower && session.is_idle(now));
+        for id in Vec::from_iter(idle.map(|(id, _)| *id)) {
             self.close(id);
         }
     }
@@ -280,7 +284,7 @@ impl Sessions {
         if self.fits(is_of_follower, bytes) {
             return true;
         }
-        let idle = self.sessions.iter().filter(|(_, session)| now.ms_since(session.used) >= EVICT_AFTER_MS);
+        let idle = self.sessions.iter().filter(|(_, session)| session.is_idle(now));
         for id in Vec::from_iter(idle.map(|(id, _)| *id)) {
             self.close(id);
             self.evictions += 1;
@@ -333,7 +337,7 @@ impl Sessions {
         let slots_max = if request.is_of_follower { self.slots_max } else { self.slots_max / self.shards };
         let alike = self.sessions.iter().filter(|(_, session)| session.is_of_follower == request.is_of_follower);
         if alike.clone().count() >= slots_max {
-            let evictable = alike.filter(|(_, session)| now.ms_since(session.used) >= EVICT_AFTER_MS);
+            let evictable = alike.filter(|(_, session)| session.is_idle(now));
             let (&oldest, _) = evictable.min_by_key(|(_, session)| session.used)?;
             self.close(oldest);
             self.evictions += 1;

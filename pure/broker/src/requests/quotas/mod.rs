@@ -255,20 +255,24 @@ impl Tally<'_> {
         self.cells[0].load(Relaxed) == key
     }
 
+    fn has_expired(&self, now: Instant) -> bool {
+        self.cells[1].load(Relaxed) <= now.0
+    }
+
     /// Claims this slot if it has expired. Another shard may win the race, for the same client or another.
     fn claim(&self, now: Instant, key: u64) -> bool {
         let owner = self.cells[0].load(Relaxed);
-        let is_free = self.cells[1].load(Relaxed) <= now.0;
-        is_free && self.cells[0].compare_exchange(owner, key, Relaxed, Relaxed).map_or_else(|by| by == key, |_| true)
+        self.has_expired(now)
+            && self.cells[0].compare_exchange(owner, key, Relaxed, Relaxed).map_or_else(|by| by == key, |_| true)
     }
 
     /// For how many microseconds the client has been continuously active.
     fn age_us(&self, now: Instant) -> u64 {
-        if self.cells[1].load(Relaxed) <= now.0 { 0 } else { now.0.saturating_sub(self.cells[2].load(Relaxed)) }
+        if self.has_expired(now) { 0 } else { now.0.saturating_sub(self.cells[2].load(Relaxed)) }
     }
 
     fn add(&self, now: Instant, amount: u64) {
-        if self.cells[1].load(Relaxed) <= now.0 {
+        if self.has_expired(now) {
             self.cells[2].store(now.0, Relaxed);
             self.cells[HEAD..].iter().for_each(|cell| cell.store(0, Relaxed));
         }
@@ -286,7 +290,7 @@ impl Tally<'_> {
 
     /// The total of all windows.
     fn used(&self, now: Instant) -> u64 {
-        if self.cells[1].load(Relaxed) <= now.0 {
+        if self.has_expired(now) {
             return 0;
         }
         let number = (self.age_us(now) / self.windows.us) & NUMBER_MAX;

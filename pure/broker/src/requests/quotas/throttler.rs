@@ -21,16 +21,18 @@ pub(crate) struct Throttler<'a> {
 }
 
 impl Throttler<'_> {
+    /// `None` if there are no quotas, or the connection has closed.
+    #[inline]
     fn client_of(&self, request: &Request) -> Option<Client> {
+        if self.context.image.quotas().is_empty() {
+            return None;
+        }
         let requester = self.connections.peer(request.slot.connection)?.requester.clone();
         Some(Client { requester, id: request.client_id.clone().unwrap_or_default() })
     }
 
     /// Charges a request's usage to its client's quota.
     pub(crate) fn charge(&mut self, request: &Request, limit: Limit, amount: u64) {
-        if self.context.image.quotas().is_empty() {
-            return;
-        }
         if let Some(client) = self.client_of(request) {
             let (limits, now) = (self.context.image.quotas(), self.context.now.at);
             let wait_us = self.quotas.charge(limits, now, &client, limit, amount);
@@ -40,9 +42,6 @@ impl Throttler<'_> {
 
     /// Whether `amount` would exceed the client's quota now. If so, the client is throttled.
     pub(crate) fn exceeds_quota(&mut self, request: &Request, limit: Limit, amount: u64) -> bool {
-        if self.context.image.quotas().is_empty() {
-            return false;
-        }
         let Some(client) = self.client_of(request) else { return false };
         let wait_us = self.quotas.wait_us(self.context.image.quotas(), self.context.now.at, &client, limit, amount);
         self.throttle(request, wait_us);
@@ -51,9 +50,6 @@ impl Throttler<'_> {
 
     /// The most that a client may use at once.
     pub(crate) fn burst_max(&mut self, request: &Request, limit: Limit) -> u64 {
-        if self.context.image.quotas().is_empty() {
-            return u64::MAX;
-        }
         let client = self.client_of(request);
         client.map_or(u64::MAX, |client| self.quotas.most(self.context.image.quotas(), &client, limit))
     }

@@ -49,10 +49,6 @@ impl Meter {
         self.client_id = None;
     }
 
-    pub fn has_client_id(&self) -> bool {
-        self.client_id.is_some()
-    }
-
     #[inline]
     pub fn is_of(&self, client_id: &str) -> bool {
         self.client_id.as_deref() == Some(start_of(client_id))
@@ -84,5 +80,5 @@ fn start_of(name: &str) -> &str {
     if name.len() <= NAME_BYTES_MAX {
         return name;
     }
-    (0..=NAME_BYTES_MAX).rev().find_map(|end| name.get(..end)).unwrap_or_default()
+    &name[..name.floor_char_boundary(NAME_BYTES_MAX)]
 }
