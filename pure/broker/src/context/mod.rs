@@ -241,6 +241,15 @@ impl Context {
         self.me < self.node.first_data_shard()
     }
 
+    /// Whether no other broker is registered.
+    pub fn is_only_broker(&self) -> bool {
+        self.image.brokers().all(|broker| broker.id == self.node.id)
+    }
+
+    pub fn is_another_broker_alive(&self) -> bool {
+        self.image.alive_brokers().any(|broker| broker.id != self.node.id)
+    }
+
     /// As `log`, with structured fields.
     pub fn log_about(&mut self, about: LogFields, level: Level, text: String) {
         self.out.log_about(about, level, text);

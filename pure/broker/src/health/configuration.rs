@@ -39,7 +39,7 @@ impl Configuration {
 /// The configured voters apply only to a new cluster, so nodes that have each run alone never find each other.
 pub(crate) fn ignored_voters(context: &Context, voters: &[NodeId]) -> Option<HealthIssue> {
     let (me, listed) = (context.node.id, context.given.get(setting!(VOTERS)).len());
-    (listed > 1 && voters == [me] && context.image.brokers().all(|broker| broker.id == me)).then(|| {
+    (listed > 1 && voters == [me] && context.is_only_broker()).then(|| {
         let text = format!(
             "{VOTERS} lists {listed} nodes, but this node's data belongs to a cluster in which it is the only one. The \
              others can join it only with empty data directories"

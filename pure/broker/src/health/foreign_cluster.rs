@@ -36,7 +36,6 @@ impl ForeignCluster {
              with --join and another node. Otherwise correct the addresses on those nodes",
             context.node.cluster_id
         );
-        let is_alone = context.image.brokers().all(|broker| broker.id == context.node.id);
-        Some(HealthIssue { kind: "foreign_cluster", text, hinders: is_alone })
+        Some(HealthIssue { kind: "foreign_cluster", text, hinders: context.is_only_broker() })
     }
 }

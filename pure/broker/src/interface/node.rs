@@ -128,6 +128,11 @@ impl Node {
         let endpoint = self.endpoint_of(broker)?;
         Some(Address { host: endpoint.host.clone(), port: endpoint.port, side: PeerListener::Brokers })
     }
+
+    /// The address of a node of the metadata quorum.
+    pub(crate) fn voter_address(&self, endpoint: quorum::Endpoint) -> Address {
+        Address { host: endpoint.host, port: endpoint.port, side: self.security.voters }
+    }
 }
 
 /// This broker's settings with its dynamic configs applied.

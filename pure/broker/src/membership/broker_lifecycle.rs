@@ -222,12 +222,9 @@ impl Membership {
         let Some(lifecycle) = &mut self.lifecycle else {
             return;
         };
-        if lifecycle.fenced && !reply.is_fenced {
-            lifecycle.fenced = false;
-            // `health` logs later changes.
-            if !std::mem::replace(&mut lifecycle.was_unfenced, true) {
-                context.out.log(Level::Info, "this broker is unfenced".to_owned());
-            }
+        // `health` logs later changes.
+        if lifecycle.fenced && !reply.is_fenced && !std::mem::replace(&mut lifecycle.was_unfenced, true) {
+            context.out.log(Level::Info, "this broker is unfenced".to_owned());
         }
         lifecycle.fenced = reply.is_fenced;
         let leaving = lifecycle.leaving_until.is_some();
@@ -271,8 +268,7 @@ impl Membership {
             // Shard 0 stops the others.
             return;
         }
-        let others = context.image.alive_brokers().any(|broker| broker.id != context.node.id)
-            && context.settings.get(setting!("controlled.shutdown.enable"));
+        let others = context.is_another_broker_alive() && context.settings.get(setting!("controlled.shutdown.enable"));
         let now = context.now.at;
         match &mut self.lifecycle {
             Some(lifecycle) if others && lifecycle.epoch.is_some() && !lifecycle.fenced => {

@@ -17,7 +17,7 @@ impl Membership {
         let mut peers = BTreeMap::from_iter(brokers);
         if let Some(quorum) = controller_host.store.quorum() {
             for (id, at) in quorum.voter_endpoints().filter(|(id, _)| !context.image.is_kafka_controller(*id)) {
-                peers.insert(id, Some(Address { host: at.host, port: at.port, side: context.node.security.voters }));
+                peers.insert(id, Some(context.node.voter_address(at)));
             }
         }
         peers.remove(&context.node.id);

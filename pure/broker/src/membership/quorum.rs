@@ -61,35 +61,31 @@ impl Membership {
 
     /// Resigns, and persists the state of a clean shutdown.
     pub(crate) fn close(&mut self, context: &mut Context) {
-        let now = context.now;
         if let Some(controller_host) = &mut self.controller_host {
-            controller_host.store.stop(now);
+            controller_host.store.stop(context.now);
             self.drive_quorum(context);
         }
     }
 
     /// Passes an input to the ZooKeeper client, if there is one.
     pub(crate) fn on_zookeeper_input(&mut self, context: &mut Context, input: zookeeper_log::Input) {
-        let now = context.now;
         if let Some(zookeeper_log) = self.controller_host.as_mut().and_then(|host| host.store.zookeeper_log()) {
-            zookeeper_log.handle(now, input);
+            zookeeper_log.handle(context.now, input);
             self.drive_quorum(context);
         }
     }
 
     pub(crate) fn wake_quorum(&mut self, context: &mut Context) {
-        let now = context.now;
         if let Some(controller_host) = &mut self.controller_host {
             controller_host.woken_at = None;
-            controller_host.store.wake(now);
+            controller_host.store.wake(context.now);
             self.drive_quorum(context);
         }
     }
 
     pub(crate) fn quorum_job_done(&mut self, context: &mut Context, done: log::JobDone) {
-        let now = context.now;
         if let Some(quorum) = self.quorum() {
-            quorum.handle(now, Input::JobDone(done));
+            quorum.handle(context.now, Input::JobDone(done));
             self.drive_quorum(context);
         }
     }
@@ -186,12 +182,11 @@ impl Membership {
             }
             QuorumOutput::Leader(view) => self.leader_changed(context, view),
             QuorumOutput::BecameLeader { epoch } => {
-                let (now, given) = (context.now, context.given.clone());
                 if let Some(controller_host) = &mut self.controller_host {
-                    controller_host.activate(now, &given, epoch);
+                    controller_host.activate(context.now, &context.given, epoch);
                     let own = self.lifecycle.as_ref().map(|lifecycle| &lifecycle.broker);
                     if !context.stopping
-                        && let Err(reason) = controller_host.fence_after_relocation(now, own, &mut context.rng)
+                        && let Err(reason) = controller_host.fence_after_relocation(context.now, own, &mut context.rng)
                     {
                         context.out.push(Output::Fatal { reason });
                     }
@@ -222,8 +217,7 @@ impl Membership {
     fn leader_changed(&mut self, context: &mut Context, view: LeaderView) {
         // This node's own leadership begins with `BecameLeader`, once it has applied everything.
         let other = view.leader.filter(|leader| *leader != context.node.id);
-        let address =
-            view.endpoint.map(|at| Address { host: at.host, port: at.port, side: context.node.security.voters });
+        let address = view.endpoint.map(|at| context.node.voter_address(at));
         let active_controller = other.map(|holder| ActiveController { holder, epoch: view.epoch.0, address });
         if let Some(ActiveController { holder, epoch, .. }) = &active_controller {
             context.log(Level::Info, format!("node {holder} is the active controller, in epoch {epoch}"));
@@ -234,8 +228,7 @@ impl Membership {
 
     fn send_to_peer(&mut self, context: &mut Context, to: &Peer, request: Request, token: u64) {
         let Request { cluster_id: id, call } = request;
-        let address =
-            Address { host: to.endpoint.host.clone(), port: to.endpoint.port, side: context.node.security.voters };
+        let address = context.node.voter_address(to.endpoint.clone());
         let name = self.quorum().map_or(quorum::DEFAULT_LISTENER, |quorum| quorum.voters().listener().clone());
         let peer = (&address, to.node, token);
         let wants_report = self.quorum().is_some_and(|quorum| quorum.wants_progress_report(&call));

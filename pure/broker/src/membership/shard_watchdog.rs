@@ -83,7 +83,7 @@ impl Membership {
             });
         }
         // Without another broker, fencing would only take the other shards' partitions offline too.
-        let has_others = context.image.alive_brokers().any(|broker| broker.id != context.node.id);
+        let has_others = context.is_another_broker_alive();
         let stuck = context.node.data_shards().find(|shard| has_others && watchdog.is_stuck(*shard));
         if std::mem::replace(&mut watchdog.wants_fence, stuck.is_some()) != stuck.is_some() {
             match stuck {

@@ -72,7 +72,7 @@ impl StalenessCheck {
 impl Membership {
     /// Updates `context.staleness`. Call it about every second.
     pub(crate) fn check_staleness(&mut self, context: &mut Context) {
-        let has_others = context.image.alive_brokers().any(|broker| broker.id != context.node.id);
+        let has_others = context.is_another_broker_alive();
         if context.me == ShardId(0) {
             let verdict = self.judge_metadata(context);
             if std::mem::replace(&mut self.staleness.verdict, verdict) != verdict {

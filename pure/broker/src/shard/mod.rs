@@ -117,7 +117,7 @@ impl Shard {
         let rng = Rng::new(seed ^ u64::from(me.0) << 48);
         let mut context = Context::new(me, now, node, given, (image, parts.shard_map), rng);
         // Only a sole voter has the metadata this early.
-        if parts.membership.knows_image() && context.image.brokers().all(|broker| broker.id == context.node.id) {
+        if parts.membership.knows_image() && context.is_only_broker() {
             context.time = ClusterTime::Local;
         }
         let slots = context.settings.unsigned(setting!("max.incremental.fetch.session.cache.slots"));

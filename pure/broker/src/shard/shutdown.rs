@@ -55,7 +55,7 @@ impl Shard {
             && self.membership.is_serving()
             && context.image.require(upgrade::CONDITIONS).is_ok()
             && context.image.maintenance(context.node.id).is_none()
-            && context.image.brokers().any(|broker| broker.id != context.node.id);
+            && !context.is_only_broker();
         if !reserves || !matches!(self.shutdown, Shutdown::NotRequested) {
             return self.end_phase();
         }

@@ -5,7 +5,7 @@
 
 use crate::context::Context;
 use crate::interface::operation::{Outcome, ReplyTo};
-use crate::interface::rpc::{Address, Rpc, software_request};
+use crate::interface::rpc::{Rpc, software_request};
 use crate::membership::Membership;
 use crate::membership::controller::ControllerHost;
 use crate::probe;
@@ -53,7 +53,7 @@ impl Membership {
             return outcome;
         };
         let request = software_request(Default::default());
-        let address = Address { host: endpoint.host, port: endpoint.port, side: context.node.security.voters };
+        let address = context.node.voter_address(endpoint);
         let rpc = Rpc::to_controller(&address, probe::FEATURES_VERSION, &request, TIMEOUT_MS);
         pending.checked.insert(voter);
         self.send_rpc(context, &rpc, move |membership, context, response| {

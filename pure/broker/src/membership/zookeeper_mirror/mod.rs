@@ -78,6 +78,10 @@ fn put(path: String, value: &Value) -> MirrorChange {
     MirrorChange::Put { path, data: Bytes::from(value.to_string()) }
 }
 
+fn put_empty(path: String) -> MirrorChange {
+    MirrorChange::Put { path, data: Bytes::new() }
+}
+
 fn ids(nodes: &[NodeId]) -> Value {
     nodes.iter().map(|node| node.0).collect()
 }
@@ -99,8 +103,8 @@ fn assignment(topic: &Topic) -> MirrorChange {
 
 fn topic(topic: &Topic, epoch: LeaderEpoch, znodes: &mut Vec<MirrorChange>) {
     znodes.push(assignment(topic));
-    znodes.push(MirrorChange::Put { path: format!("{TOPICS}/{}/partitions", topic.name), data: Bytes::new() });
-    for index in 0..i32::try_from(topic.partitions.len()).unwrap_or(i32::MAX) {
+    znodes.push(put_empty(format!("{TOPICS}/{}/partitions", topic.name)));
+    for index in 0..topic.partition_count() {
         partition(topic, index, epoch, znodes);
     }
 }
@@ -108,7 +112,7 @@ fn topic(topic: &Topic, epoch: LeaderEpoch, znodes: &mut Vec<MirrorChange>) {
 fn partition(topic: &Topic, index: i32, epoch: LeaderEpoch, znodes: &mut Vec<MirrorChange>) {
     let Some(state) = usize::try_from(index).ok().and_then(|index| topic.partitions.get(index)) else { return };
     let path = format!("{TOPICS}/{}/partitions/{index}", topic.name);
-    znodes.push(MirrorChange::Put { path: path.clone(), data: Bytes::new() });
+    znodes.push(put_empty(path.clone()));
     // Kafka has no ELR in ZooKeeper mode, and considers a partition with an empty ISR lost.
     let in_sync = [&state.isr, &state.eligible_leader_replicas, &state.last_known_elr];
     let in_sync = in_sync.into_iter().find(|nodes| !nodes.is_empty()).unwrap_or(&state.isr);

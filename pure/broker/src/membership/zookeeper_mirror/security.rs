@@ -1,7 +1,6 @@
 //! Mirrors ACLs, SCRAM credentials and quotas to ZooKeeper in the layout of Kafka 3.
 
-use super::put;
-use bytes::Bytes;
+use super::{put, put_empty};
 use metadata::quotas::{CLIENT_ID, Entity, IP, USER};
 use metadata::zookeeper::{escaped, rule, stored_password};
 use metadata::{Delta, Image};
@@ -30,9 +29,7 @@ pub fn whole(image: &Image, znodes: &mut Vec<MirrorChange>) {
         }
     }
     for parent in rule::parent_znodes() {
-        znodes.extend(
-            rule::with_ancestors(&parent).into_iter().map(|path| MirrorChange::Put { path, data: Bytes::new() }),
-        );
+        znodes.extend(rule::with_ancestors(&parent).into_iter().map(put_empty));
         znodes.push(MirrorChange::Keep { names: names.remove(&parent).unwrap_or_default(), folder: parent });
     }
     rules(image, &patterns, znodes);
@@ -49,7 +46,7 @@ pub fn whole(image: &Image, znodes: &mut Vec<MirrorChange>) {
         if kind == USER {
             names.extend(users.iter().map(|name| node(Some(name))));
         }
-        znodes.push(MirrorChange::Put { path: parent.to_owned(), data: Bytes::new() });
+        znodes.push(put_empty(parent.to_owned()));
         znodes.push(MirrorChange::Keep { folder: parent.to_owned(), names });
     }
     limits(image, &entities, &users, znodes);
@@ -106,7 +103,7 @@ fn limits(image: &Image, entities: &BTreeSet<Entity>, users: &BTreeSet<Text>, zn
             (Some(user), Some(client), _) => {
                 let above = format!("{USERS}/{user}");
                 if image.quotas().of(entity).is_some() {
-                    znodes.push(MirrorChange::Put { path: format!("{above}/clients"), data: Bytes::new() });
+                    znodes.push(put_empty(format!("{above}/clients")));
                 }
                 format!("{above}/clients/{client}")
             }
@@ -133,7 +130,7 @@ fn limits(image: &Image, entities: &BTreeSet<Entity>, users: &BTreeSet<Text>, zn
         let has_clients = || matches!(entity.as_slice(), [user] if *user.0 == *USER && image.quotas().iter().any(|(other, _)| other.contains(user)));
         types::mark!("client-without-quotas", set.is_empty() && part(CLIENT_ID).is_some());
         znodes.push(match set.is_empty() {
-            true if has_clients() => MirrorChange::Put { path, data: Bytes::new() },
+            true if has_clients() => put_empty(path),
             true => MirrorChange::Remove { path },
             false => put(path, &json!({ "version": 1, "config": set })),
         });
