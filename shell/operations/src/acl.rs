@@ -2,7 +2,6 @@
 
 use crate::error::OperationError;
 use crate::session::AdminSession;
-use crate::text::some;
 use metadata::acl::{self, AccessRequest, AclIndex, Authorizer, Verdict};
 pub use metadata::acl::{CLUSTER, Cidr, host_of};
 use std::collections::BTreeSet;
@@ -81,10 +80,9 @@ pub async fn explain(session: &dyn AdminSession, access: &Access<'_>) -> Result<
             let address = host.split('/').next().unwrap_or_default();
             authorizer.decide(&rules, &AccessRequest { host: address, ..request }).is_allowed() != verdict.is_allowed()
         };
-        let others: Vec<String> = hosts.into_iter().filter(differs).map(ToOwned::to_owned).collect();
-        if !others.is_empty() {
+        if let Some(others) = crate::text::listed(hosts.into_iter().filter(differs)) {
             let outcome = if verdict.is_allowed() { "denied" } else { "allowed" };
-            why.push_str(&format!("; but it is {outcome} from {}", some(others.into_iter())));
+            why.push_str(&format!("; but it is {outcome} from {others}"));
         }
     }
     let rule = rule_of(verdict).and_then(rule).cloned();

@@ -1,7 +1,6 @@
 //! The error type of all operations: a message with a suggested fix, and an exit code.
 
-use crate::text::{name, some};
-use crate::text::{printable, printable_lines};
+use crate::text::{listed, name, printable, printable_lines};
 use std::process::ExitCode;
 use vltava_client::{ConnectError, Error, ErrorCode, PartitionResults, TopicPartition};
 
@@ -112,11 +111,7 @@ pub fn all_done<T>(failed: &str, results: PartitionResults<T>) -> Result<Vec<(To
             }
         }
     }
-    if refused.is_empty() {
-        Ok(done)
-    } else {
-        Err(OperationError::failed(format!("{failed}: {}", some(refused.into_iter()))))
-    }
+    listed(refused).map_or(Ok(done), |refused| Err(OperationError::failed(format!("{failed}: {refused}"))))
 }
 
 /// Treats `code` as success: for a deletion, whose retry finds nothing.

@@ -2,7 +2,7 @@
 
 use crate::error::{OperationError, all_done};
 use crate::session::{AdminSession, all};
-use crate::text::{name, some};
+use crate::text::{listed, name};
 use std::collections::BTreeMap;
 use vltava_client::{Error, ErrorCode, GroupType, ListedGroup, Offset, TopicPartition};
 
@@ -66,9 +66,8 @@ impl<'a> GroupOffsets<'a> {
                 result.inspect_err(|why| failures.push(format!("{} ({why})", name(&partition)))).unwrap_or_default();
             positions.insert(partition, Position { offset: share.start_offset, lag: share.lag });
         }
-        if !failures.is_empty() {
-            let warning = format!("cannot read the state of group `{}` in {}", self.id, some(failures.into_iter()));
-            session.warn(&warning);
+        if let Some(failures) = listed(failures) {
+            session.warn(&format!("cannot read the state of group `{}` in {failures}", self.id));
         }
         Ok(positions)
     }

@@ -7,7 +7,7 @@ use crate::plan::{Cluster as PlannerInput, Move, Unplaceable, balance, busiest_b
 use crate::reassign::{Executor, Outcome};
 use crate::session::{AdminSession, Frontend};
 use crate::stranded;
-use crate::text::{count, count_as, joined, name, some};
+use crate::text::{count, count_as, joined, listed, name, some};
 use crate::throttle::{self, Rate};
 use std::collections::{BTreeMap, BTreeSet};
 use vltava_client::{NodeId, Reassignment, TopicPartition};
@@ -84,9 +84,7 @@ impl Plan {
         let planner_input = snapshot.uncordoned_input();
         let moves = balance(&planner_input);
         let mut notes = notes(snapshot);
-        let offline = &snapshot.known() - &snapshot.live_brokers();
-        if !offline.is_empty() {
-            let names = some(offline.iter().map(NodeId::to_string));
+        if let Some(names) = listed(&snapshot.known() - &snapshot.live_brokers()) {
             notes.push(format!(
                 "skipping offline brokers {names}; use `vltava broker drain` to reassign their replicas"
             ));
@@ -144,9 +142,7 @@ fn state_notes(snapshot: &ClusterSnapshot) -> Vec<String> {
         let moving = count_as(snapshot.moving.len(), ["reassignment is", "reassignments are"]);
         notes.push(format!("{moving} already in progress, which the plan includes and waits for"));
     }
-    let leaderless = snapshot.leaderless();
-    if !leaderless.is_empty() {
-        let names = some(leaderless.iter().map(name));
+    if let Some(names) = listed(snapshot.leaderless().iter().map(name)) {
         notes.push(format!("skipping offline partitions, which have no leader to copy from: {names}"));
     }
     for node in &snapshot.unresponsive {
@@ -174,8 +170,7 @@ fn awaited(snapshot: &ClusterSnapshot, unplaceable: &[Unplaceable]) -> Option<St
     let is_offline = |id: &i32| !live_brokers.contains(&NodeId(*id));
     let offline: BTreeSet<i32> = unplaceable.iter().flat_map(|known| &known.left).copied().filter(is_offline).collect();
     let count = unplaceable.iter().filter(|known| known.left.iter().any(is_offline)).count();
-    (count > 0).then(|| {
-        let names = some(offline.iter().map(ToString::to_string));
+    listed(offline).map(|names| {
         format!(
             "in {count} of these partitions, the replica stays until the following offline brokers rejoin the ISR: \
              {names}"
@@ -257,8 +252,7 @@ pub async fn cancel_moves(
     for why in &kept {
         session.warn(&format!("failed to remove a throttle: {why}"));
     }
-    if !refused.is_empty() {
-        let names = some(refused.iter().map(|(partition, why)| format!("{} ({why})", name(partition))));
+    if let Some(names) = listed(refused.iter().map(|(partition, why)| format!("{} ({why})", name(partition)))) {
         return Err(OperationError::failed(format!("failed to cancel reassignments: {names}")));
     }
     Ok(())

@@ -4,7 +4,7 @@ use crate::cluster_snapshot::ClusterSnapshot;
 use crate::error::OperationError;
 use crate::plan::{self, Move};
 use crate::session::AdminSession;
-use crate::text::{name, some};
+use crate::text::{listed, name, some};
 use std::collections::BTreeMap;
 use std::time::Duration;
 use vltava_client::{Error, ErrorCode, NodeId, Refused, TopicPartition};
@@ -118,13 +118,9 @@ pub fn check_progress(snapshot: &ClusterSnapshot, leaving: NodeId) -> Result<(),
     let offline = snapshot.partitions().filter(|(partition, _, known)| {
         known.leader.is_none() && known.replicas.contains(&leaving) && snapshot.moving.contains_key(partition)
     });
-    let names: Vec<String> = offline.map(|(partition, _, _)| name(&partition)).collect();
-    if names.is_empty() {
-        return Ok(());
-    }
+    let Some(names) = listed(offline.map(|(partition, _, _)| name(&partition))) else { return Ok(()) };
     Err(OperationError::failed(format!(
-        "the reassignment of {} cannot finish without a leader: start the brokers of its replicas. If one is gone for good, \
-         `vltava cluster elect-leaders TOPIC --unclean --dry-run` shows what an election would lose",
-        some(names.into_iter())
+        "the reassignment of {names} cannot finish without a leader: start the brokers of its replicas. If one is gone for good, \
+         `vltava cluster elect-leaders TOPIC --unclean --dry-run` shows what an election would lose"
     )))
 }

@@ -91,6 +91,12 @@ pub fn some(names: impl ExactSizeIterator<Item = String>) -> String {
     if count > SHOWN { format!("{shown} and {} more", count - SHOWN) } else { shown }
 }
 
+/// As `some`, or `None` if there is no item.
+pub fn listed(items: impl IntoIterator<Item = impl ToString>) -> Option<String> {
+    let items: Vec<_> = items.into_iter().collect();
+    (!items.is_empty()).then(|| some(items.iter().map(ToString::to_string)))
+}
+
 /// Quotes a command line for the shell.
 pub fn shell_words(words: &[String], more: &[&str]) -> String {
     let is_plain = |word: &str| {

@@ -3,7 +3,7 @@
 use crate::error::CliError;
 use crate::table::printable_lines;
 use indicatif::HumanCount;
-pub use operations::text::{joined, name, shell_words, some};
+pub use operations::text::{joined, listed, name, shell_words, some};
 use serde_json::Value;
 use std::io::Write;
 

@@ -1,7 +1,7 @@
 //! The context of commands that connect to a cluster: common options, runtime, admin client and output format.
 
 use crate::error::{CliError, Kind, suggestion};
-use crate::output::{print, some, write_out};
+use crate::output::{listed, print, write_out};
 use crate::profile::Access;
 use crate::progress::{self, Unit};
 use crate::table::{Table, printable};
@@ -240,15 +240,13 @@ impl Session {
         });
         let dialed = all(dialed).await;
         let unresponsive = overview.brokers.iter().zip(dialed).filter(|(_, is_reachable)| !is_reachable);
-        let unresponsive: Vec<String> =
-            unresponsive.map(|(known, _)| format!("broker {} at {}:{}", known.node, known.host, known.port)).collect();
-        let mut causes = Vec::new();
-        if !unresponsive.is_empty() {
-            causes.push(format!(
-                "cannot connect to {}: check that each is running and that its advertised.listeners is reachable \
-                 from this machine",
-                some(unresponsive.into_iter())
-            ));
+        let unresponsive =
+            unresponsive.map(|(known, _)| format!("broker {} at {}:{}", known.node, known.host, known.port));
+        if let Some(brokers) = listed(unresponsive) {
+            problem.message += &format!(
+                "; cannot connect to {brokers}: check that each is running and that its advertised.listeners is reachable \
+                 from this machine"
+            );
         }
         let quorum = self.with_short_timeout(self.client.quorum()).await;
         let lacks_controller = match quorum {
@@ -256,12 +254,10 @@ impl Session {
             Err(error) => matches!(error, Error::TimedOut { .. }),
         };
         if lacks_controller {
-            let text = "the cluster has no active controller: a majority of the voters (or ZooKeeper, if used) must be \
+            problem.message += "; the cluster has no active controller: a majority of the voters (or ZooKeeper, if used) must be \
              running";
-            causes.push(text.to_owned());
         }
-        let combined = [problem.message].into_iter().chain(causes).collect::<Vec<_>>().join("; ");
-        CliError { message: combined, ..problem }
+        problem
     }
 
     /// Describes a topic. The error for a missing one suggests a similar name.

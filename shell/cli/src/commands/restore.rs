@@ -2,7 +2,7 @@
 //!
 //! The node has the id 1, unless `--node-id` or the configuration names another.
 
-use crate::commands::bucket::{Source, inspect, inspect_to_apply, time};
+use crate::commands::bucket::{Source, inspect, inspect_to_apply, time, title};
 use clap::Args;
 use serde_json::{Value, json};
 use server::config::{Config, Options};
@@ -11,7 +11,7 @@ use server::restore::{self, Depth, GroupChanges, Mode, PartitionReport, Selectio
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use terminal::error::CliError;
-use terminal::output::{joined, print, some};
+use terminal::output::{joined, listed, print, some};
 use terminal::table::{Table, count, printable, size};
 use vltava_client::{NodeId, Text, Timestamp};
 
@@ -227,9 +227,9 @@ impl Report {
         } else {
             let it = self.partitions.iter().find(|it| it.may_lack_compacted_values())?;
             Some(format!(
-                "{}-{} was compacted after the restore point, so keys may lack their values of that time; nothing was changed. \
+                "{} was compacted after the restore point, so keys may lack their values of that time; nothing was changed. \
                  Choose an earlier --point, use --newest, or add --force",
-                it.topic, it.partition.partition
+                title(it)
             ))
         }
     }
@@ -313,10 +313,7 @@ impl Report {
                         .to_owned()
                 }
             };
-            notes.push(format!(
-                "{}-{}: records were deleted after the restore point{effect}",
-                it.topic, it.partition.partition
-            ));
+            notes.push(format!("{}: records were deleted after the restore point{effect}", title(it)));
         }
         // Most partitions of `__consumer_offsets` never get a record.
         for it in self
@@ -401,6 +398,5 @@ impl Report {
 
 /// Names the first few of the selected partitions, if there are any.
 fn titles(partitions: &[PartitionReport], is_selected: impl Fn(&PartitionReport) -> bool) -> Option<String> {
-    let selected = Vec::from_iter(partitions.iter().filter(|it| is_selected(it)));
-    (!selected.is_empty()).then(|| some(selected.iter().map(|it| format!("{}-{}", it.topic, it.partition.partition))))
+    listed(partitions.iter().filter(|it| is_selected(it)).map(title))
 }

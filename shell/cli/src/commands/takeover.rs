@@ -11,7 +11,7 @@ use server::inspect::{KafkaRejection, RETENTION_PAUSED, Settings, stored_setting
 use server::{Found, LastUser};
 use std::path::PathBuf;
 use terminal::error::CliError;
-use terminal::output::{joined, print, shell_words, some};
+use terminal::output::{joined, listed, print, shell_words, some};
 use terminal::table::{count, count_as, size};
 
 /// An empty file, so that only the environment configures the node.
@@ -345,8 +345,7 @@ impl Report {
             )
         }));
         self.check_dead_letters(found);
-        if !found.own_configs.is_empty() {
-            let configs = some(found.own_configs.iter().cloned());
+        if let Some(configs) = listed(&found.own_configs) {
             self.notes.push(format!("these configs have NO EFFECT in Kafka, which may also drop them: {configs}"));
         }
         self.notes.push(format!("Apache Kafka {} or newer can read this metadata", found.oldest_kafka));
@@ -375,19 +374,17 @@ impl Report {
     }
 
     fn check_dead_letters(&mut self, found: &Found) {
-        if !found.archiving.is_empty() {
+        if let Some(groups) = listed(found.archiving.iter().map(|(group, records)| format!("{group} ({records})"))) {
             self.notes.push(format!(
-                "records of the share groups {} are in the state \"archiving\", and KAFKA 4.3 AND OLDER WOULD STALL on them. Start \
+                "records of the share groups {groups} are in the state \"archiving\", and KAFKA 4.3 AND OLDER WOULD STALL on them. Start \
                  Vltava, fix or unset their errors.deadletterqueue.topic.name, and run their consumers until the metric \
-                 vltava_share_group_archiving_records is 0 on every broker",
-                some(found.archiving.iter().map(|(group, records)| format!("{group} ({records})")))
+                 vltava_share_group_archiving_records is 0 on every broker"
             ));
         }
-        if !found.dead_letter_groups.is_empty() {
+        if let Some(groups) = listed(&found.dead_letter_groups) {
             self.notes.push(format!(
-                "Kafka writes NO DEAD LETTERS at share.version=1, but the share groups {} have a dead-letter topic. This check \
-                 finds their \"archiving\" records only in this node's replicas of __share_group_state",
-                some(found.dead_letter_groups.iter().map(ToString::to_string))
+                "Kafka writes NO DEAD LETTERS at share.version=1, but the share groups {groups} have a dead-letter topic. This check \
+                 finds their \"archiving\" records only in this node's replicas of __share_group_state"
             ));
         }
     }

@@ -12,6 +12,7 @@ mod tests;
 use server::inspect::KafkaRejection;
 use server::inspect::compatibility::{KafkaRelease, METADATA_VERSION, is_vltava};
 use std::collections::{BTreeMap, BTreeSet};
+use terminal::output::listed;
 use vltava_client::{Features, NodeId, Partition};
 
 const MIN_ISR: &str = "min.insync.replicas";
@@ -166,10 +167,4 @@ fn value<'a>(settings: &'a Settings, name: &str) -> Option<&'a str> {
 
 fn number(settings: &Settings, name: &str) -> Option<usize> {
     value(settings, name)?.parse().ok()
-}
-
-/// The first few items for a message, or `None` if there is none.
-fn listed(items: impl IntoIterator<Item = impl ToString>) -> Option<String> {
-    let items: Vec<_> = items.into_iter().collect();
-    (!items.is_empty()).then(|| terminal::output::some(items.iter().map(ToString::to_string)))
 }

@@ -2,7 +2,7 @@
 
 use super::{Cluster, Finding, NOTE, PROBLEM, Workload};
 use crate::mirror::Summary;
-use crate::text::{count_as, name, seconds, shell_words, some};
+use crate::text::{count_as, listed, name, seconds, shell_words, some};
 use crate::usage::offenders;
 use metadata::config::RETENTION_PAUSED;
 use metadata::health::Trait;
@@ -63,14 +63,14 @@ fn paused_retention(id: NodeId, configs: &[Config]) -> Option<Finding> {
 }
 
 fn of_leader_racks(cluster: &Cluster, Workload { leader_racks: racks, .. }: &Workload) -> Option<Finding> {
-    let unmet = Vec::from_iter(cluster.metadata.topics.iter().filter_map(|topic| {
+    let unmet = listed(cluster.metadata.topics.iter().filter_map(|topic| {
         let rack = racks.by_topic.get(&topic.name)?;
         let is_unmet = topic.partitions.iter().any(|partition| racks.replica(&topic.name, partition).is_none());
         is_unmet.then(|| format!("{} ({rack})", topic.name))
-    }));
-    let what = format!("partitions have no replica in their vltava.leader.rack: {}", some(unmet.iter().cloned()));
+    }))?;
+    let what = format!("partitions have no replica in their vltava.leader.rack: {unmet}");
     let fix = "compare the rack with `vltava broker list`, then run `vltava cluster balance`";
-    (!unmet.is_empty()).then(|| Finding::new(NOTE, "topics", what).fix(fix))
+    Some(Finding::new(NOTE, "topics", what).fix(fix))
 }
 
 /// A link's first problem is the cause of its lag.

@@ -4,7 +4,7 @@ use super::{CHECKPOINT_GROUP_PREFIX, LinkStatus, POLL_INTERVAL, Phase, Spec};
 use super::{await_applied, change, describe, failure, is_read_only, send, statuses};
 use crate::error::{OperationError, ignoring};
 use crate::session::{AdminSession, all};
-use crate::text::some;
+use crate::text::{listed, some};
 use ::mirror::requests::{Action, Change, Query};
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -123,15 +123,11 @@ pub async fn remove(
 fn refuse_deleting_originals(status: &LinkStatus) -> Result<(), OperationError> {
     let keeps_history = Spec::parse(&status.settings).is_ok_and(|spec| spec.keeps_history());
     let originals = status.topics.iter().filter(|it| is_read_only(it) && (it.is_diverged || keeps_history));
-    let names = Vec::from_iter(originals.map(|it| it.name.clone()));
-    if names.is_empty() {
-        return Ok(());
-    }
+    let Some(names) = listed(originals.map(|it| &it.name)) else { return Ok(()) };
     let keep = if keeps_history { "promote" } else { "set-aside" };
     Err(OperationError::failed(format!(
-        "these topics may have records that only this cluster has: {}. Run `vltava mirror {keep}` first, or pause the link \
-         and delete them by name",
-        some(names.into_iter())
+        "these topics may have records that only this cluster has: {names}. Run `vltava mirror {keep}` first, or pause the link \
+         and delete them by name"
     )))
 }
 

@@ -4,7 +4,7 @@ use super::{FailoverPlan, LinkStatus, POLL_INTERVAL, Phase, Promotion, QUERY_TIM
 use super::{await_applied, change, describe, failure, query, select, send};
 use crate::error::{Kind, OperationError};
 use crate::session::{AdminSession, Progress, Unit};
-use crate::text::{printable, some};
+use crate::text::{listed, printable};
 use ::mirror::requests::{Action, Query};
 use ::mirror::status::Redelivery;
 use std::collections::BTreeSet;
@@ -64,9 +64,8 @@ pub async fn promote(
     let status = promoted?;
     await_applied(session, link, status.epoch).await;
     let promoted = select(&status, topics)?;
-    let inexact = Vec::from_iter(promoted.iter().filter(|it| it.phase == Phase::Promoted(Promotion::Failover).name()));
-    if promotion == Promotion::Planned && !inexact.is_empty() {
-        let names = some(inexact.iter().map(|it| it.name.clone()));
+    let inexact = promoted.iter().filter(|it| it.phase == Phase::Promoted(Promotion::Failover).name());
+    if let Some(names) = listed(inexact.map(|it| &it.name)).filter(|_| promotion == Promotion::Planned) {
         session.warn(&format!("these topics were promoted by a failover, and may lack records: {names}"));
     }
     Ok(promoted.iter().filter(|it| it.partitions > 0).map(|it| it.name.clone()).collect())

@@ -3,7 +3,7 @@
 use super::{LinkStatus, Outcome, Progress, failure, query, select};
 use crate::error::OperationError;
 use crate::session::{self, AdminSession, Unit};
-use crate::text::some;
+use crate::text::listed;
 use ::mirror::requests::Query;
 use ::mirror::verify::{Report, Request};
 use std::collections::BTreeSet;
@@ -23,8 +23,7 @@ pub async fn verify(
 ) -> Result<Vec<Progress>, OperationError> {
     let deleted = status.partitions.iter().filter(|it| it.evidence.is_deleted && topics.is_empty());
     let deleted = BTreeSet::from_iter(deleted.map(|it| (it.topic.as_str(), it.partition)));
-    if !deleted.is_empty() {
-        let names = some(deleted.iter().map(|(topic, index)| format!("{topic}-{index}")));
+    if let Some(names) = listed(deleted.iter().map(|(topic, index)| format!("{topic}-{index}"))) {
         session.warn(&format!("skipping the partitions that the source does not have: {names}"));
     }
     let topics = select(status, topics)?.into_iter();

@@ -9,7 +9,7 @@
 use super::{Copies, FOLLOWERS, LEADERS, RATES, Rate, alter, involved, lists, not_set};
 use crate::error::OperationError;
 use crate::session::AdminSession;
-use crate::text::some;
+use crate::text::listed;
 use std::collections::{BTreeMap, BTreeSet};
 use vltava_client::{Config, ConfigSource, NodeId, Resource, Text};
 
@@ -74,10 +74,8 @@ impl<'a> Temporary<'a> {
             self.set_rates(*node, rate).await.map_err(not_set)?;
         }
         let replaced = self.standing_rates().map(|(setting, rate)| format!("{}={rate}", title(setting)));
-        let replaced = Vec::from_iter(replaced);
-        if !replaced.is_empty() {
-            self.session
-                .warn(&format!("the throttle replaces these rates until the end: {}", some(replaced.into_iter())));
+        if let Some(replaced) = listed(replaced) {
+            self.session.warn(&format!("the throttle replaces these rates until the end: {replaced}"));
         }
         Ok(())
     }

@@ -8,7 +8,7 @@ use server::restore::{Depth, Restore, StoredPartition, StoredTopic, TopicState};
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use terminal::error::CliError;
-use terminal::output::{print, some};
+use terminal::output::{listed, print};
 use terminal::session::{Connection, Session};
 use terminal::table::{Table, printable};
 use vltava_client::{ErrorCode, TopicId};
@@ -99,8 +99,7 @@ impl Deleted {
             ]));
         }
         print(self.json, || table.json(), || table.text_or("the bucket has no deleted topics or records\n"))?;
-        if !unconfirmed.is_empty() {
-            let names = some(unconfirmed.into_iter());
+        if let Some(names) = listed(unconfirmed) {
             eprintln!(
                 "note: these topics are newer than the last metadata backup, and count as live: {}. Add --bootstrap to check \
                  that the cluster still has them",

@@ -6,7 +6,7 @@ mod source;
 mod undelete;
 mod verify;
 
-pub use source::{Source, inspect, inspect_to_apply, time};
+pub use source::{Source, inspect, inspect_to_apply, time, title};
 
 use clap::{Args, Subcommand};
 use terminal::error::CliError;

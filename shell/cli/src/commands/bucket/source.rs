@@ -107,6 +107,10 @@ pub(super) fn for_partitions<T: Sync, R: Send + Sync>(
     results.into_iter().collect::<Result<_, _>>().map_err(CliError::failed)
 }
 
+pub fn title(report: &PartitionReport) -> String {
+    format!("{}-{}", report.topic, report.partition.partition)
+}
+
 pub fn time(at: Timestamp) -> String {
     jiff::Timestamp::from_second(at.0 / 1000).map_or_else(|_| at.0.to_string(), |time| time.to_string())
 }

@@ -1,7 +1,7 @@
 //! `vltava bucket verify`: compares the bucket with what the newest metadata backup says that it must hold.
 
 use super::source::for_partitions;
-use super::{Source, inspect, time};
+use super::{Source, inspect, time, title};
 use clap::Args;
 use serde_json::{Value, json};
 use server::restore::{Depth, PartitionReport, Restore};
@@ -102,10 +102,6 @@ impl Verify {
         write_out(if self.json { format!("{json}\n") } else { format!("{}\n", printable_lines(&lines.join("\n"))) })?;
         failure.map_or(Ok(()), |failure| Err(CliError::failed(failure)))
     }
-}
-
-fn title(report: &PartitionReport) -> String {
-    format!("{}-{}", report.topic, report.partition.partition)
 }
 
 /// A finding about a whole partition.

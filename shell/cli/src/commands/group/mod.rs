@@ -19,7 +19,7 @@ use progress::Progress;
 use serde_json::json;
 use std::collections::{BTreeMap, BTreeSet};
 use terminal::error::{CliError, suggestion};
-use terminal::output::{name, some};
+use terminal::output::{listed, name, some};
 use terminal::selectors::{PartitionSelector, selected_partitions};
 use terminal::session::{DryRun, Session};
 use terminal::table::{Table, count};
@@ -268,8 +268,7 @@ impl RemoveMembers {
             let doing = format!("removing members of group `{}`", self.group);
             let request = session.client.remove_members(self.group.as_str(), removed.collect());
             let failed = session.request(doing, request).await?;
-            if !failed.is_empty() {
-                let names = some(failed.iter().map(|(name, why)| format!("{name} ({why})")));
+            if let Some(names) = listed(failed.iter().map(|(name, why)| format!("{name} ({why})"))) {
                 return Err(CliError::failed(format!("failed to remove members: {names}")));
             }
         }

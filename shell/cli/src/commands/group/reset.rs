@@ -11,7 +11,7 @@ use serde_json::json;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use terminal::error::{CliError, nearest};
-use terminal::output::some;
+use terminal::output::listed;
 use terminal::selectors::{PartitionSelector, moment, selected_partitions, span};
 use terminal::session::Session;
 use terminal::table::{Table, count};
@@ -212,11 +212,8 @@ fn read_file(session: &Session, file: &Path, group: &str) -> Result<BTreeMap<Top
     let parse = |text: &str| Ok((offsets_csv::parse_group(text, group)?, offsets_csv::skipped_groups(text, group)));
     let (offsets, skipped) =
         offsets_csv::read(file, parse).map_err(|why| CliError::usage(format!("--from-file {why}")))?;
-    if !skipped.is_empty() {
-        session.warn(&format!(
-            "skipping the lines with four fields that name other groups: {}",
-            some(skipped.into_iter())
-        ));
+    if let Some(skipped) = listed(skipped) {
+        session.warn(&format!("skipping the lines with four fields that name other groups: {skipped}"));
     }
     Ok(offsets.into_iter().collect())
 }

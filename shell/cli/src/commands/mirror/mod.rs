@@ -12,7 +12,7 @@ use clap::Args;
 use operations::mirror;
 use serde_json::json;
 use terminal::error::CliError;
-use terminal::output::some;
+use terminal::output::listed;
 use terminal::session::{DryRun, Session};
 use terminal::table::{count, printable};
 
@@ -103,8 +103,8 @@ impl Remove {
         let link = &self.link;
         if self.delete_topics && !self.yes {
             let topics = mirror::describe(session, link).await?.topics;
-            let names = Vec::from_iter(topics.into_iter().filter(mirror::is_read_only).map(|it| it.name));
-            let which = if names.is_empty() { "none at present".to_owned() } else { some(names.into_iter()) };
+            let names = topics.into_iter().filter(mirror::is_read_only).map(|it| it.name);
+            let which = listed(names).unwrap_or("none at present".to_owned());
             return Err(CliError::usage(format!(
                 "this deletes the link's mirrors here ({which}): add --yes to confirm"
             )));

@@ -7,7 +7,7 @@ use clap::Args;
 use operations::reassignment_plan::{Plan, notes};
 use std::collections::BTreeSet;
 use terminal::error::CliError;
-use terminal::output::{name, some};
+use terminal::output::{listed, name};
 use terminal::session::Session;
 use terminal::table::count;
 use vltava_client::{Config, Partition, Resource};
@@ -38,10 +38,8 @@ impl SetReplicationFactor {
         let title = format!("set the replication factor of {} to {factor}", topic.name);
         let refuse = |reason: String| Err(CliError::failed(format!("cannot {title}: {reason}")));
         let snapshot = ClusterSnapshot::take(session).await?;
-        let leaderless: Vec<String> =
-            snapshot.leaderless().iter().filter(|topic_partition| topic_partition.0 == topic.name).map(name).collect();
-        if !leaderless.is_empty() {
-            return refuse(format!("no leader for {}. Start their brokers first", some(leaderless.into_iter())));
+        if let Some(names) = listed(snapshot.leaderless().iter().filter(|it| it.0 == topic.name).map(name)) {
+            return refuse(format!("no leader for {names}. Start their brokers first"));
         }
         let in_sync = |partition: &Partition| -> Vec<_> {
             partition.isr.iter().map(|node| (partition.index.0, node.0)).collect()
