@@ -1,7 +1,9 @@
 //! The rules of `migrate check`: what blocks a live migration, and what could not be inspected.
 
 use super::rollback::{DISCARD_FIX, discarded_configs};
-use super::{Inventory, MIN_ISR, Quorum, Report, Settings, Software, VLTAVA_VERSION, ZooKeeperUse, listed, value};
+use super::{
+    Inventory, MIN_ISR, Quorum, Report, Settings, Software, VLTAVA_VERSION, ZooKeeperUse, is_true, listed, value,
+};
 use crate::kafka::cluster::metadata_version;
 use server::config::review::review;
 use server::inspect::compatibility::{KafkaRelease, METADATA_VERSION, Unsupported, unsupported_feature};
@@ -322,8 +324,4 @@ fn old_format(subject: String) -> Finding {
 
 fn has_old_format(settings: &Settings, name: &str) -> bool {
     value(settings, name).is_some_and(|version| OLD_FORMATS.iter().any(|old| version.starts_with(old)))
-}
-
-fn is_true(settings: &Settings, name: &str) -> bool {
-    value(settings, name).is_some_and(|value| value.eq_ignore_ascii_case("true"))
 }

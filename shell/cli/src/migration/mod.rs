@@ -113,9 +113,7 @@ impl Inventory {
                 && report.settings.as_ref().is_ok_and(|it| value(it, BUCKET_URL).is_some())
         };
         let reports: Vec<&Report> = self.reports().map(|(_, report)| report).filter(has_bucket).collect();
-        let is_tiered = |settings: &Settings| {
-            value(settings, "remote.storage.enable").is_some_and(|it| it.eq_ignore_ascii_case("true"))
-        };
+        let is_tiered = |settings: &Settings| is_true(settings, "remote.storage.enable");
         let tiered =
             self.topics.iter().filter(|topic| !reports.is_empty() && topic.settings.as_ref().is_ok_and(is_tiered));
         let incomplete = reports.iter().flat_map(|report| &report.incomplete_topics);
@@ -163,6 +161,10 @@ impl Report {
 
 fn value<'a>(settings: &'a Settings, name: &str) -> Option<&'a str> {
     settings.get(name)?.as_deref().map(str::trim)
+}
+
+fn is_true(settings: &Settings, name: &str) -> bool {
+    value(settings, name).is_some_and(|value| value.eq_ignore_ascii_case("true"))
 }
 
 fn number(settings: &Settings, name: &str) -> Option<usize> {

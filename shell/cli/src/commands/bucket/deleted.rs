@@ -47,7 +47,7 @@ impl Deleted {
         let topics = plan.stored_topics().map_err(CliError::failed)?;
         let mut existence = Existence::new();
         if let Some(connection) = self.connection() {
-            connection.run(async |session| look_up(session, &plan, &topics).await.map(|found| existence = found))?;
+            existence = connection.query(async |session| look_up(session, &plan, &topics).await)?;
         }
         // Outside the session, because requests to the bucket block on a runtime of their own.
         self.print(&plan, &topics, &existence)
@@ -137,10 +137,6 @@ async fn look_up(session: &Session, plan: &Restore, topics: &[StoredTopic]) -> R
 }
 
 /// The topics with this name or id; at least one.
-pub(super) fn find(plan: &Restore, wanted: &str) -> Result<Vec<StoredTopic>, CliError> {
-    select(plan.stored_topics().map_err(CliError::failed)?, wanted)
-}
-
 pub(super) fn select(mut topics: Vec<StoredTopic>, wanted: &str) -> Result<Vec<StoredTopic>, CliError> {
     topics.retain(|topic| topic.name == wanted || topic.id.to_string() == wanted);
     match topics.is_empty() {

@@ -77,8 +77,8 @@ impl Undelete {
         let Undelete { request, connection } = self;
         let plan = request.source.open(&[], Depth::Listing)?;
         let read = |topic: StoredTopic| plan.stored_partitions(&topic).map(|partitions| (topic, partitions));
-        let found = deleted::find(&plan, &request.topic)?.into_iter().map(read).collect::<Result<Vec<_>, _>>();
-        let found = found.map_err(CliError::failed)?;
+        let topics = deleted::select(plan.stored_topics().map_err(CliError::failed)?, &request.topic)?;
+        let found = topics.into_iter().map(read).collect::<Result<Vec<_>, _>>().map_err(CliError::failed)?;
         connection.run(async |session| request.run(session, &plan, &found).await)
     }
 }
@@ -117,28 +117,21 @@ impl Request {
         };
         session.client.try_create_topic(new.clone(), true).await.map_err(refused)?;
         for it in partitions.iter().filter(|_| with_removed) {
-            for Range { start, end } in it.never_uploaded() {
-                eprintln!(
-                    "note: offsets {start} to {} of partition {} were removed before their upload",
-                    end.plus(-1),
-                    it.partition.partition
-                );
+            for offsets in it.never_uploaded() {
+                eprintln!("note: {} were removed before their upload", offsets_of(it, &offsets));
             }
-            if let Some(Range { start, end }) = it.superseded {
+            if let Some(offsets) = &it.superseded {
                 eprintln!(
-                    "note: offsets {start} to {} of partition {} were also uploaded before the topic's backup was disabled; that \
+                    "note: {} were also uploaded before the topic's backup was disabled; that \
                      upload is left out, so the copy lacks what compaction has removed or an election has replaced since",
-                    end.plus(-1),
-                    it.partition.partition
+                    offsets_of(it, offsets)
                 );
             }
             if !it.doubtful.is_empty() {
                 eprintln!(
-                    "note: offsets {} to {} of partition {} were uploaded before the topic's backup was disabled; an unclean \
+                    "note: {} were uploaded before the topic's backup was disabled; an unclean \
                      election or a rollback of the disks may have replaced them since",
-                    it.doubtful.start,
-                    it.doubtful.end.plus(-1),
-                    it.partition.partition
+                    offsets_of(it, &it.doubtful)
                 );
             }
         }
@@ -167,9 +160,8 @@ impl Request {
             let now = vltava_client::Timestamp(jiff::Timestamp::now().as_millisecond());
             let copied = for_partitions("copied", partitions, |it| {
                 let copied = plan.copy(it, with_removed, (id, &name), now)?;
-                for Range { start, end } in copied.expired {
-                    let (last, index) = (end.plus(-1), it.partition.partition);
-                    eprintln!("note: offsets {start} to {last} of partition {index} left the bucket during the copy");
+                for offsets in &copied.expired {
+                    eprintln!("note: {} left the bucket during the copy", offsets_of(it, offsets));
                 }
                 Ok((copied.uploaded.start..copied.uploaded.end, copied.damage))
             });
@@ -214,6 +206,10 @@ impl Request {
             || format!("{verb} topic {} with unlimited retention\nsource: topic id {}\n\n{table}\nRecords that were never uploaded are not included.\n", printable(name), describe(topic, exists)),
         )
     }
+}
+
+fn offsets_of(stored: &StoredPartition, offsets: &Range<Offset>) -> String {
+    format!("offsets {} to {} of partition {}", offsets.start, offsets.end.plus(-1), stored.partition.partition)
 }
 
 /// The topic's replication factor in the bucket, or else in the cluster. If neither has it, a safe guess.
