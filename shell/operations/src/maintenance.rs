@@ -48,7 +48,7 @@ impl Reservation {
         let is_renewed =
             self.0.takes_over && is_in_maintenance(session, &nodes, node).await && self.renew(session).await?;
         // The stop that was reserved has happened, so there is nothing to check.
-        if is_renewed && nodes.is_down(node) {
+        if is_renewed && nodes.down.contains(&node) {
             return Ok(Attempt { is_granted: true, is_renewed, reasons: Vec::new() });
         }
         let reasons = nodes.check(session, Some(node)).await?;
@@ -95,7 +95,7 @@ pub async fn end(session: &dyn AdminSession, node: NodeId) -> Result<(), Operati
 }
 
 async fn is_in_maintenance(session: &dyn AdminSession, nodes: &Nodes, node: NodeId) -> bool {
-    Conditions::read(session, nodes.live()).await.nodes(MAINTENANCE).contains(&node)
+    Conditions::read(session, &nodes.live).await.nodes(MAINTENANCE).contains(&node)
 }
 
 async fn alter(session: &dyn AdminSession, request: AlterMaintenance) -> Result<MaintenanceDecision, OperationError> {

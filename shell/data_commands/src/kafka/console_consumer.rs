@@ -223,7 +223,7 @@ impl Printer {
     fn format(&mut self, records: &ConsumerRecords, out: &mut Vec<u8>) -> Result<(), CliError> {
         for (partition, record) in records.iter().take(usize::try_from(self.limit - self.count).unwrap_or(usize::MAX)) {
             let start = out.len();
-            if let Err(why) = self.formatter.write(partition.1, record, out) {
+            if let Err(why) = self.formatter.write(partition.1, record, None, out) {
                 out.truncate(start);
                 let message =
                     format!("cannot format the record at offset {} of {}: {why}", record.offset, name(partition));

@@ -108,9 +108,7 @@ impl Printer {
     /// How to acknowledge the record, or `None` if standard output has been closed.
     fn print(&self, record: &ShareRecord) -> Result<Option<AcknowledgeType>, CliError> {
         let mut out = Vec::new();
-        if let Err(why) =
-            self.formatter.write_delivery(record.partition.1, record, Some(record.delivery_count), &mut out)
-        {
+        if let Err(why) = self.formatter.write(record.partition.1, record, Some(record.delivery_count), &mut out) {
             let message =
                 format!("cannot format the record at offset {} of {}: {why}", record.offset, name(&record.partition));
             if !self.rejects_errors {

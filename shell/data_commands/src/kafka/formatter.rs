@@ -38,12 +38,8 @@ impl Formatter {
         Ok(formatter)
     }
 
-    pub fn write(&self, partition: PartitionIndex, record: &ConsumedRecord, out: &mut Vec<u8>) -> Result<(), String> {
-        self.write_delivery(partition, record, None, out)
-    }
-
     /// Only share consumers have a delivery count.
-    pub fn write_delivery(
+    pub fn write(
         &self,
         partition: PartitionIndex,
         record: &ConsumedRecord,

@@ -215,9 +215,9 @@ impl Produce {
         {
             eprintln!("warning: topic `{}` {warning}", self.topic);
         }
+        let doing = session.context(format!("sending to topic `{}`", self.topic));
         if let Err(lost) = check_none_lost(&sender.producer, &self.topic) {
             // The report counts the lost records as sent, so resuming from it would skip them.
-            let doing = session.context(format!("sending to topic `{}`", self.topic));
             let Err(failure) = sent else { return Err(lost) };
             let problem = failure.problem(doing, sender.report.next_line);
             return Err(CliError { message: format!("{}\n{}", problem.message, lost.message), ..problem });
@@ -228,7 +228,6 @@ impl Produce {
             // A signal is the normal way to end terminal input or an endless pipe.
             Err(Failure::Stopped) if input.source != Source::File && report.unknown == 0 => {}
             Err(failure) => {
-                let doing = session.context(format!("sending to topic `{}`", self.topic));
                 let is_ambiguous = failure.is_ambiguous();
                 let caveat = if is_ambiguous {
                     "\nunconfirmed records may have been stored, so a retry can duplicate them"
@@ -249,8 +248,7 @@ impl Produce {
         session.print(
             || json!({ "topic": self.topic, "records": records, "bytes": bytes, "seconds": seconds }),
             || {
-                let thing = if records == 1 { "record" } else { "records" };
-                let mut text = format!("sent {records} {thing} ({}) to {}", size(bytes), self.topic);
+                let mut text = format!("sent {} ({}) to {}", count(records, "record"), size(bytes), self.topic);
                 if skipped > 0 {
                     let lines = count(skipped, "empty line");
                     text.push_str(&format!("; skipped {lines} at the end (--exact sends them)"));

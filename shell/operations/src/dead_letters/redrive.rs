@@ -33,12 +33,12 @@ struct Tally<'a> {
     queue: &'a Queue<'a>,
     limit: u64,
     topics: BTreeMap<Text, Topic>,
-    sent: BTreeMap<Text, usize>,
-    skipped: usize,
+    summary: Summary,
     bar: Box<dyn Progress>,
 }
 
 /// What a run sent back, or what a dry run would.
+#[derive(Default)]
 pub struct Summary {
     /// The records for each source topic.
     pub sent: BTreeMap<Text, usize>,
@@ -67,10 +67,10 @@ impl Summary {
 
 pub async fn run(session: &dyn AdminSession, queue: &Queue<'_>, limit: Option<u64>, is_execute: bool) -> Summary {
     let (limit, bar) = (limit.unwrap_or(u64::MAX), session.progress(None, Unit::Items));
-    let mut tally = Tally { session, queue, limit, topics: BTreeMap::new(), sent: BTreeMap::new(), skipped: 0, bar };
+    let mut tally = Tally { session, queue, limit, topics: BTreeMap::new(), summary: Summary::default(), bar };
     let result = if is_execute { execute(&mut tally).await } else { dry_run(&mut tally).await };
     tally.bar.finish();
-    Summary { sent: tally.sent, skipped: tally.skipped, failure: result.err() }
+    Summary { failure: result.err(), ..tally.summary }
 }
 
 async fn dry_run(tally: &mut Tally<'_>) -> Result<(), OperationError> {
@@ -304,14 +304,14 @@ impl Tally<'_> {
 
     fn add(&mut self, destination: Option<Text>) {
         match destination {
-            Some(topic) => *self.sent.entry(topic).or_default() += 1,
-            None => self.skipped += 1,
+            Some(topic) => *self.summary.sent.entry(topic).or_default() += 1,
+            None => self.summary.skipped += 1,
         }
         self.bar.set_position(self.processed() as u64);
     }
 
     fn processed(&self) -> usize {
-        self.sent.values().sum::<usize>() + self.skipped
+        self.summary.records() + self.summary.skipped
     }
 
     fn is_full(&self) -> bool {

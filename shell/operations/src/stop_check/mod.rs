@@ -60,8 +60,8 @@ pub(crate) struct Nodes {
     /// False if the quorum did not respond, so that `known` lacks the dedicated controllers.
     is_complete: bool,
     /// The unfenced brokers.
-    live: BTreeSet<NodeId>,
-    down: BTreeSet<NodeId>,
+    pub live: BTreeSet<NodeId>,
+    pub down: BTreeSet<NodeId>,
 }
 
 impl Nodes {
@@ -77,14 +77,6 @@ impl Nodes {
             down.extend(quorum.voters.iter().filter(|voter| is_silent(quorum, voter)).map(|voter| voter.node));
         }
         Ok(Nodes { known, is_complete: !matches!(quorum, Err(Error::TimedOut { .. })), live, down })
-    }
-
-    pub(crate) fn live(&self) -> &BTreeSet<NodeId> {
-        &self.live
-    }
-
-    pub(crate) fn is_down(&self, node: NodeId) -> bool {
-        self.down.contains(&node)
     }
 
     /// Fails if the node certainly does not exist.
