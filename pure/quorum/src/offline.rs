@@ -18,7 +18,7 @@ pub(crate) const IMPORTED: SnapshotId = SnapshotId { end_offset: Offset(1), epoc
 /// The metadata log of a stopped node, or the content of a snapshot.
 #[derive(Debug)]
 pub struct Stored {
-    /// The controller's records: those of the newest snapshot, and what follows them. The last may not be committed.
+    /// The controller's records: those of the newest snapshot, and what follows them in a log, which may not be committed.
     pub records: Vec<Bytes>,
     /// The end offset, and the epoch of the last record.
     pub end: SnapshotId,

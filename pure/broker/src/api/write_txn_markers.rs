@@ -45,7 +45,11 @@ pub(crate) fn start(shard: &mut Shard, request: Request, body: WriteTxnMarkersRe
     Step::all(shard_ops, move |shard, outcomes| {
         let mut outcomes = outcomes.into_iter();
         let mut part = |partition_index: i32| {
-            let error_code = outcomes.next().map_or(ErrorCode::UNKNOWN_SERVER_ERROR, Outcome::into_error_code);
+            let error_code = match outcomes.next() {
+                Some(Outcome::Produced(_)) => ErrorCode::NONE,
+                Some(other) => other.into_failure().0,
+                None => ErrorCode::UNKNOWN_SERVER_ERROR,
+            };
             shard.context.metrics.error(request.key, error_code);
             WritableTxnMarkerPartitionResult { partition_index, error_code, ..Default::default() }
         };

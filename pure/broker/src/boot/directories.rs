@@ -162,8 +162,17 @@ fn configured_path(start: &Start, at: usize) -> Option<Text> {
 impl Planned {
     fn online(disk: DynDisk, startup: Startup<'_>) -> Planned {
         let (steps, is_new, header) = (Ok(startup.steps()), startup.is_new(), startup.header().clone());
-        let unopened = offline(Text::from(disk.describe("")), header.directory_id);
-        let directory = Directory { disk: Some(disk), header, last_run: startup.last_run, is_new, ..unopened };
+        let directory = Directory {
+            id: header.directory_id,
+            path: Text::from(disk.describe("")),
+            disk: Some(disk),
+            header,
+            last_run: startup.last_run,
+            takes_replicas: true,
+            is_new,
+            is_replacement: false,
+            configured_path: None,
+        };
         Planned { directory, steps }
     }
 

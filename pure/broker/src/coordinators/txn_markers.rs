@@ -110,7 +110,10 @@ impl Transactions {
         let (key, producer) = (key.clone(), marker.producer);
         let then = Box::new(move |it: &mut Transactions, context: &mut Context, replicas: &mut Replicas, outcomes| {
             let outcomes: Vec<Outcome> = outcomes;
-            let codes = outcomes.into_iter().map(Outcome::into_error_code);
+            let codes = outcomes.into_iter().map(|outcome| match outcome {
+                Outcome::Produced(_) => ErrorCode::NONE,
+                other => other.into_failure().0,
+            });
             it.on_results(context, replicas, &key, producer, places.into_iter().zip(codes).collect());
         });
         self.events.push_back(Event::Perform { shard_ops, then });

@@ -493,9 +493,9 @@ impl Outcome {
         (code, (!message.is_empty()).then(|| Text::from(message)))
     }
 
-    /// The error code of an operation whose success is `Changed` or `Produced`.
+    /// The error code of an operation whose success is `Changed`.
     pub(crate) fn into_error_code(self) -> ErrorCode {
-        if matches!(self, Outcome::Changed | Outcome::Produced(_)) { ErrorCode::NONE } else { self.into_failure().0 }
+        if matches!(self, Outcome::Changed) { ErrorCode::NONE } else { self.into_failure().0 }
     }
 
     /// As `into_failure`, as one value.

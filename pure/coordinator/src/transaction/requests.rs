@@ -76,13 +76,18 @@ impl Coordinator {
             return refuse(ErrorCode::INVALID_TRANSACTION_TIMEOUT);
         }
         let known = self.transactions.get(&init.id).map(|known| known.metadata.clone());
+        let fenced = (token, Reply::Init(Err(ErrorCode::PRODUCER_FENCED)));
         if let (Some(expected), Some(known)) = (init.expected, &known)
-            && (!known.may_be(expected) || known.state == State::Ongoing && expected.epoch != known.producer.epoch)
+            && !known.may_be(expected)
         {
-            out.replies.push((token, Reply::Init(Err(ErrorCode::PRODUCER_FENCED))));
+            out.replies.push(fenced);
             return self.confirm_leadership(out, &init.id);
         }
         if let Some(open) = known.as_ref().filter(|known| known.state == State::Ongoing) {
+            if init.expected.is_some_and(|expected| expected.epoch != open.producer.epoch) {
+                out.replies.push(fenced);
+                return self.confirm_leadership(out, &init.id);
+            }
             let aborted = if init.expected.is_some() { open.renewed(now.wall) } else { open.fenced(now.wall) };
             self.change(out, &init.id, aborted);
             return self.wait(now, token, &init.id, Command::Init(init.clone()), out);

@@ -34,7 +34,7 @@ pub use schema_registry::{RegistryApi, SchemaRegistry};
 pub use security::{ListenerAccess, ListenerAccess as Door};
 pub use storage::StorageConfig;
 pub use zookeeper::ZooKeeper;
-pub(crate) use zookeeper::{JAAS, KEYSTORE, Login, TRUSTSTORE};
+pub(crate) use zookeeper::{JAAS, KEYSTORE, Login, TRUSTSTORE, Tls};
 
 use crate::network::connection_limits::ConnectionLimits;
 use crate::network::listener::{SocketOptions, primary_address};

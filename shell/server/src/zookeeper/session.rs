@@ -1,13 +1,13 @@
 //! Opens a ZooKeeper session with the configured TLS and SASL settings, and explains ZooKeeper's errors.
 
-use crate::config::{JAAS, KEYSTORE, Login, TRUSTSTORE, ZooKeeper};
+use crate::config::{JAAS, KEYSTORE, Login, TRUSTSTORE, Tls, ZooKeeper};
 use crate::zookeeper::tls_probe;
 use base64ct::{Base64, Encoding};
 use rustls::RootCertStore;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use std::time::Duration;
 use tokio::time::timeout;
-use vltava_client::stores::{Identity, Options};
+use vltava_client::stores::Identity;
 use zookeeper_client::{Client, Connector, Error, SaslOptions, TlsOptions};
 
 /// Why there is no session.
@@ -46,7 +46,7 @@ pub async fn open(to: &ZooKeeper, wait_max: Duration) -> Result<Client, OpenErro
 }
 
 /// Enables TLS after a test handshake: the client library would retry until its timeout without reporting the cause.
-async fn secure(connector: Connector, tls: &Options, servers: &str) -> Result<Connector, String> {
+async fn secure(connector: Connector, tls: &Tls, servers: &str) -> Result<Connector, String> {
     let authorities = tls.truststore.ca_certificates(TRUSTSTORE)?;
     let identity = match tls.keystore.is_empty() {
         true => None,

@@ -4,7 +4,7 @@ mod security;
 
 use super::security::JaasSource;
 use super::sources::RawSetting;
-pub use security::{JAAS, KEYSTORE, Login, Security, TRUSTSTORE};
+pub use security::{JAAS, KEYSTORE, Login, Security, TRUSTSTORE, Tls};
 use std::fmt;
 use std::time::Duration;
 

@@ -6,7 +6,7 @@
 use crate::config::security::JaasSource;
 use std::collections::BTreeMap;
 use vltava_client::sources::Section;
-use vltava_client::stores::{Jaas, Kind, Options, Secret, Store, versions};
+use vltava_client::stores::{Jaas, Kind, Secret, Store, versions};
 
 /// The login module that Kafka reads from the `Client` section of a JAAS file.
 pub const JAAS: &str = "vltava.zookeeper.sasl.jaas.config";
@@ -32,10 +32,19 @@ pub fn has(name: &str) -> bool {
 
 #[derive(Clone, Debug, Default)]
 pub struct Security {
-    pub tls: Option<Options>,
+    pub tls: Option<Tls>,
     pub login: Option<Login>,
     /// `zookeeper.set.acl`: only the creator of a znode may modify it.
     pub sets_acls: bool,
+}
+
+#[derive(Clone, Debug)]
+pub struct Tls {
+    pub truststore: Store,
+    pub keystore: Store,
+    pub names_are_checked: bool,
+    /// Whether TLS 1.2 and TLS 1.3 are enabled.
+    pub versions: [bool; 2],
 }
 
 #[derive(Clone, Debug)]
@@ -71,7 +80,7 @@ pub fn read<'a>(given: &dyn Fn(&str) -> Option<&'a str>, jaas: &JaasSource) -> R
 fn tls<'a>(
     given: &dyn Fn(&str) -> Option<&'a str>,
     is_on: &dyn Fn(&str) -> Result<bool, String>,
-) -> Result<Options, String> {
+) -> Result<Tls, String> {
     let text = |name: &str| given(name).unwrap_or_default();
     let socket = text(SOCKET);
     if !socket.is_empty() && !socket.ends_with("ClientCnxnSocketNetty") {
@@ -117,8 +126,7 @@ fn tls<'a>(
         };
         Ok(Store { kind, location: of("location"), password: Secret(of("password")), ..Store::default() })
     };
-    let (truststore, keystore) = (store(TRUSTSTORE)?, store(KEYSTORE)?);
-    Ok(Options { truststore, keystore, names_are_checked, versions, ..Options::default() })
+    Ok(Tls { truststore: store(TRUSTSTORE)?, keystore: store(KEYSTORE)?, names_are_checked, versions })
 }
 
 fn login(line: &str) -> Result<Login, String> {
@@ -167,7 +175,7 @@ mod tests {
         ) {
             Err(why) => why,
             Ok(Security { tls, login, sets_acls }) => {
-                let tls = tls.map(|Options { truststore, keystore, names_are_checked, versions, .. }| {
+                let tls = tls.map(|Tls { truststore, keystore, names_are_checked, versions }| {
                     let store = |store: Store| format!("{:?}:{}:{}", store.kind, store.location, store.password.0);
                     format!("tls {versions:?} names={names_are_checked} {} {}", store(truststore), store(keystore))
                 });
