@@ -284,6 +284,12 @@ impl Header {
         self.last_offset().next()
     }
 
+    /// Whether it lacks a record for one of its offsets, as after compaction.
+    #[must_use]
+    pub fn is_thinned(&self) -> bool {
+        i64::from(self.record_count) != i64::from(self.last_offset_delta) + 1
+    }
+
     /// The sequence of the last record, or `Sequence::NONE` if the batch has no sequences.
     #[must_use]
     pub fn last_sequence(&self) -> Sequence {

@@ -89,11 +89,7 @@ impl ProducerReplay {
 /// A batch's checksum, unless compaction has rewritten it. Every replica that has the batch intact gets the same value.
 #[must_use]
 pub fn fingerprint(header: &Header) -> Option<u32> {
-    (has_all_records(header) && header.delete_horizon().is_none()).then_some(header.crc)
-}
-
-fn has_all_records(header: &Header) -> bool {
-    header.record_count.checked_sub(1) == Some(header.last_offset_delta)
+    (!header.is_thinned() && header.delete_horizon().is_none()).then_some(header.crc)
 }
 
 impl<D: Disk> Log<D> {
@@ -142,7 +138,7 @@ impl<F: DiskFile> Export<F> {
             let chunk = self.summarize(position, &buffer, &mut producers, &mut epochs)?;
             for (header, _) in Batches::new(&buffer).map_while(Result::ok) {
                 self.check_unprotected(position, last.as_ref(), &header, &mut stray_epoch)?;
-                has_gaps |= header.base_offset > next || !has_all_records(&header);
+                has_gaps |= header.base_offset > next || header.is_thinned();
                 if header.attributes.is_control() {
                     newest_marker = newest_marker.max(header.max_timestamp);
                 }

@@ -217,7 +217,7 @@ impl<D: Disk> Filler<'_, D> {
     }
 
     fn template(&self, base_offset: Offset) -> Template {
-        let leader_epoch = self.survey.stored_epochs.all.at(base_offset).max(self.survey.epochs.at(base_offset));
+        let leader_epoch = self.survey.stored_epochs.known.all.at(base_offset).max(self.survey.epochs.at(base_offset));
         Template { base_offset, leader_epoch: leader_epoch.unwrap_or(LeaderEpoch(0)), ..Template::default() }
     }
 

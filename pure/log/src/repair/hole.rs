@@ -99,7 +99,7 @@ impl Hole {
             if !fits || !self.is_own(&header, proof, survey) || !record::crc_matches(batch) {
                 return None;
             }
-            is_complete &= header.base_offset <= after.max(survey.start) && !is_thinned(&header);
+            is_complete &= header.base_offset <= after.max(survey.start) && !header.is_thinned();
             after = header.next_offset();
         }
         let offer = Offer { offsets: first..after, bytes: records.len(), is_complete, is_whole: salvaged.is_whole };
@@ -117,8 +117,8 @@ impl Hole {
     /// use if the summary confirms this log's epochs up to there, or its `last` batch for the hole is the last damaged one.
     /// `is_own` then checks each batch.
     fn tolerates_divergence(&self, anchor: Anchor, last: Option<Anchor>, survey: &Survey) -> bool {
-        let ends_alike = last == self.claimed && last.is_some_and(|it| has_stored_epoch(it, survey));
-        has_stored_epoch(anchor, survey) && (survey.stored_epochs.offsets.contains(&anchor.offset) || ends_alike)
+        let ends_alike = last == self.claimed && last.is_some_and(|it| survey.stored_epochs.has(it));
+        survey.stored_epochs.has(anchor) && (survey.stored_epochs.known.offsets.contains(&anchor.offset) || ends_alike)
     }
 
     /// `None` if the source has another batch in place of the anchor, and no compaction explains that.
@@ -137,19 +137,19 @@ impl Hole {
             Proof::SharedBatch => header.leader_epoch <= anchor.epoch,
             Proof::SameLeader => {
                 header.leader_epoch == anchor.epoch
-                    || has_stored_epoch(anchor, survey) && self.had_epoch_of(Anchor::of(header), survey)
+                    || survey.stored_epochs.has(anchor) && self.had_epoch_of(Anchor::of(header), survey)
             }
         });
         // Only compaction explains that this log has started an epoch too early.
-        is_covered && (survey.may_have_gaps() || survey.stored_epochs.check(header).is_ok())
+        is_covered && (survey.may_have_gaps() || survey.stored_epochs.known.check(header).is_ok())
     }
 
     /// Whether this log had the batch's offset from the same leader. No checksum covers `leader-epoch-checkpoint`, so the
     /// summary or the damaged bytes must confirm it: a raised start of the next epoch would let a deposed leader's batch in.
     fn had_epoch_of(&self, batch: Anchor, survey: &Survey) -> bool {
         let is_alike = |crc: &u32| (crc ^ batch.crc).count_ones() <= CRC_FLIPS_MAX;
-        has_stored_epoch(batch, survey)
-            && (survey.undamaged_epochs.contains(&batch.offset) || self.claimed_crcs.iter().any(is_alike))
+        survey.stored_epochs.has(batch)
+            && (survey.stored_epochs.is_undamaged(batch.offset) || self.claimed_crcs.iter().any(is_alike))
     }
 
     /// The offset from which the hole remains, if the offer is acceptable.
@@ -186,14 +186,4 @@ struct Offer {
     is_complete: bool,
     /// They are all that the source has for the hole.
     is_whole: bool,
-}
-
-/// Whether the log's leader epoch checkpoint has the batch's epoch at its offset, and is not in doubt there.
-fn has_stored_epoch(batch: Anchor, survey: &Survey) -> bool {
-    batch.offset >= survey.doubted_epochs_end && survey.stored_epochs.all.at(batch.offset) == Some(batch.epoch)
-}
-
-/// Whether compaction has removed records from the batch.
-pub(super) fn is_thinned(header: &Header) -> bool {
-    i64::from(header.record_count) != header.next_offset().minus(header.base_offset)
 }

@@ -47,6 +47,7 @@ mod rewrite;
 mod salvage;
 mod scrub;
 mod sizes;
+mod stored_epochs;
 mod survey;
 pub(crate) mod walk;
 

@@ -5,12 +5,11 @@ use super::hole::Hole;
 use super::sizes::changed_sizes;
 use super::{Patch, Survey};
 use crate::discard::Permit;
-use crate::epochs::KnownEpochs;
 use crate::recovery::audit::Audit;
 use crate::recovery::leftovers::{self, Contents};
 use crate::segment::{rewritten, txn_index};
 use crate::{Disk, DiskFile, Error, Evidence, Log, Open, Reason, Recovery, SegmentList, Span, names};
-use record::{Batches, Header};
+use record::Batches;
 use types::Offset;
 
 const COPY_BYTES: u32 = 1 << 20;
@@ -45,14 +44,10 @@ pub(super) fn patch<D: Disk>(
     let at = survey.holes.iter().position(|hole| hole.offsets.start == patch.from && !hole.offsets.is_empty());
     let hole = &mut survey.holes[at.expect("a patch belongs to a hole of this survey")];
     let mut rewriter = Rewriter::new(recovery, Span::From(patch.from), Reason::Repair, notes)?;
-    let KnownEpochs { all: epochs, offsets: known } = &mut survey.stored_epochs;
     let headers = Vec::from_iter(Batches::new(&patch.records).flatten().map(|(header, _)| header));
-    // Where the epochs are known, only compaction explains a difference, and it never starts an epoch too late.
-    let mut correct = |it: &Header| {
-        (!known.contains(&it.base_offset) || epochs.at(it.base_offset) > Some(it.leader_epoch)) && epochs.correct(it)
-    };
-    if headers.iter().filter(|header| correct(header)).count() > 0 {
-        recovery.disk.write_small(&rewriter.log.path_of(names::LEADER_EPOCH_CHECKPOINT), &epochs.encode(), true)?;
+    if headers.iter().filter(|header| survey.stored_epochs.correct(header)).count() > 0 {
+        let epochs = survey.stored_epochs.known.all.encode();
+        recovery.disk.write_small(&rewriter.log.path_of(names::LEADER_EPOCH_CHECKPOINT), &epochs, true)?;
     }
     let has_changed = rewriter.fill(hole, patch)?;
     survey.has_changed_bytes = survey.has_changed_bytes.max(Some(has_changed));

@@ -1,8 +1,9 @@
 //! Reads a closed log from end to end, and lists what is damaged or missing.
 
-use super::hole::{Anchor, Hole, Patch, is_thinned};
+use super::hole::{Anchor, Hole, Patch};
 use super::neighbors::{self, Neighbors};
 use super::offset_gap::{Fact, LogKind, Verdict};
+use super::stored_epochs::StoredEpochs;
 use super::walk::{Claimed, Part, Place, Walk, reach};
 use super::{Salvaged, Wanted};
 use crate::epochs::{Epochs, KnownEpochs};
@@ -36,13 +37,7 @@ pub struct Survey {
     /// The offset after the last records that compaction may have removed.
     pub(super) compacted_to: Offset,
     pub(super) epochs: Epochs,
-    /// From `leader-epoch-checkpoint` and the segment list, and known as far as the summary confirms them.
-    pub(super) stored_epochs: KnownEpochs,
-    /// Where the summary shows that `stored_epochs` are undamaged. That holds also for an only replica and for Kafka's records,
-    /// whose batches they do not bind.
-    pub(super) undamaged_epochs: Range<Offset>,
-    /// Below this offset, the summary contradicts `stored_epochs`, so the file may be damaged.
-    pub(super) doubted_epochs_end: Offset,
+    pub(super) stored_epochs: StoredEpochs,
     pub(super) is_compacted: bool,
     /// The files belong to another topic, partition or history, so none of their records counts.
     pub(super) is_foreign: bool,
@@ -85,20 +80,7 @@ impl Survey {
         let confirms = |epochs: &Epochs| evidence.summary.is_some_and(|it| it.confirms(epochs));
         let (is_stored_current, stored_max) = (confirms(&stored), stored.latest().unwrap_or(LeaderEpoch::NONE));
         let audit = Audit::new(recovery, (evidence, list), &contents, None)?;
-        let confirmed = audit.confirmed_epochs(recovery.trust, &stored);
-        survey.doubted_epochs_end = evidence.summary.filter(|_| confirmed.is_none()).map_or(Offset::ZERO, |it| it.end);
-        // A truncation may have replaced the uncommitted batches, and a power loss may have undone the entry of their epoch. If the
-        // segment still has its listed size, a batch with an unexpected epoch counts as damaged. A false positive loses only
-        // unsynced batches of a log that is damaged anyway (F1).
-        let has_size = |it: &Summary| audit.size(it.active) == Some(it.active_bytes.into());
-        let limit = evidence.summary.filter(has_size).map_or(required_end, |it| it.end);
-        let confirmed = confirmed.zip(evidence.summary);
-        survey.undamaged_epochs =
-            confirmed.as_ref().map(|((_, end), it)| it.first..limit.min(*end)).unwrap_or_default();
-        survey.stored_epochs = match confirmed.filter(|_| !evidence.is_only_replica) {
-            Some(((all, end), it)) => KnownEpochs { all, offsets: it.first.max(it.own_epochs_from)..end.min(limit) },
-            None => KnownEpochs { all: stored, offsets: Range::default() },
-        };
+        survey.stored_epochs = StoredEpochs::new(stored, &audit, recovery.trust, required_end);
         Surveyor {
             recovery,
             audit: &audit,
@@ -143,7 +125,7 @@ impl Survey {
 
     #[must_use]
     pub fn known_epochs(&self) -> KnownEpochs {
-        self.stored_epochs.clone()
+        self.stored_epochs.known.clone()
     }
 
     /// The offsets whose records are damaged or missing, in ascending order.
@@ -304,7 +286,7 @@ impl<D: Disk> Surveyor<'_, D> {
         if let Some(from) = symptoms::lost_head(self.recovery, self.audit.evidence, self.contents) {
             self.add(from, 0..0, from..segments[0], "the file is missing");
         }
-        let digest_of = self.audit.digests(self.recovery, &self.survey.stored_epochs.all);
+        let digest_of = self.audit.digests(self.recovery, &self.survey.stored_epochs.known.all);
         for (at, base) in segments.iter().enumerate().skip(deleted) {
             if !self.is_open() {
                 self.survey.end = self.survey.end.max(*base);
@@ -335,7 +317,7 @@ impl<D: Disk> Surveyor<'_, D> {
         let final_end = self.audit.evidence.summary.filter(is_current).map(|summary| summary.end);
         let limit = next.or(final_end).unwrap_or(reach(base));
         let is_unbounded = next.or(final_end).is_none();
-        let epochs = self.survey.stored_epochs.clone();
+        let epochs = self.survey.stored_epochs.known.clone();
         let suspect = self.audit.list.get(base).filter(|listed| listed.is_suspect);
         let suspect = suspect.filter(|listed| listed.bytes == Some(length) || self.audit.evidence.is_only_replica);
         let digest = suspect.map_or(digest, |listed| listed.digest);
@@ -483,7 +465,7 @@ impl<D: Disk> Surveyor<'_, D> {
     fn note_claimed(&mut self, walk: &mut Walk<'_, D::File>, segment: Offset) {
         let Some(bytes) = self.open_hole(segment).map(|hole| hole.bytes.clone()) else { return };
         let Claimed { last, crcs, .. } = walk.claimed(bytes);
-        let is_current = |it: &Anchor| self.survey.stored_epochs.all.at(it.offset) <= Some(it.epoch);
+        let is_current = |it: &Anchor| self.survey.stored_epochs.known.all.at(it.offset) <= Some(it.epoch);
         let claimed = last.map(|it| Anchor::of(&it.header)).filter(is_current);
         if let Some(hole) = self.open_hole(segment) {
             (hole.claimed, hole.claimed_crcs) = (claimed, crcs.into());
@@ -542,7 +524,7 @@ impl<D: Disk> Surveyor<'_, D> {
                 (hole.offsets.end, hole.is_at_end, is_after_gap) = (base, false, false);
             }
         }
-        if is_after_gap || is_thinned(header) {
+        if is_after_gap || header.is_thinned() {
             survey.compacted_to = header.next_offset();
         }
         survey.epochs.assign(header.leader_epoch, base);

@@ -50,7 +50,7 @@ impl Continuation {
             None => self.bytes.extend_from_slice(&copy.encode()),
         }
         self.bytes.extend_from_slice(&batch[HEADER_BYTES..]);
-        self.is_thinned |= header.record_count <= header.last_offset_delta;
+        self.is_thinned |= header.is_thinned();
         (self.end, self.last) = (header.next_offset(), Some(Header { leader_epoch: header.leader_epoch, ..copy }));
         Ok(true)
     }
@@ -122,7 +122,7 @@ pub(super) fn intact(records: &[u8], offset: Offset, high_watermark: Offset) -> 
 
 /// Whether two headers from `record::copied_header` can be of the same batch. Either side may have compacted it.
 pub(crate) fn is_same_batch(one: &Header, other: &Header) -> bool {
-    let is_rewritten = |it: &Header| it.record_count <= it.last_offset_delta || it.attributes.has_delete_horizon();
+    let is_rewritten = |it: &Header| it.is_thinned() || it.attributes.has_delete_horizon();
     let identity =
         |it: &Header| (it.base_offset, it.last_offset_delta, it.producer_id, it.producer_epoch, it.base_sequence);
     identity(one) == identity(other) && (one.crc == other.crc || is_rewritten(one) || is_rewritten(other))
