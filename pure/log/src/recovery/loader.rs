@@ -253,7 +253,15 @@ impl<'a, D: Disk> Loader<'a, D> {
                 Err(Stop::Disk(error)) => return Err(error.into()),
                 Err(Stop::Bad { why, .. }) => return Ok(Some(why)),
             };
-            if let Err(why) = self.check(file, &found, expected, segment.base)? {
+            // After a clean shutdown, a batch is read only if nothing confirms its last offset and its length. If either were too
+            // high, the intact batches behind it would seem to be the damaged ones, and be cut off.
+            let verifies =
+                self.recovery.trust != Trust::Stopped || found.header.is_thinned() || !scan.confirms(&found)?;
+            if let Err(why) = self.check(file, &found, (segment.base, expected), verifies)? {
+                types::mark!(
+                    "clean-start-verifies-unconfirmed-batch",
+                    self.recovery.trust == Trust::Stopped && verifies
+                );
                 return Ok(Some(why));
             }
             let is_gap = found.header.base_offset > expected && (found.position == 0 || found.position > from);
@@ -273,13 +281,13 @@ impl<'a, D: Disk> Loader<'a, D> {
         }
     }
 
-    /// Checks a batch's offsets and, unless the shutdown was clean, its checksum.
+    /// Checks a batch's offsets and, if it `verifies`, its checksum.
     fn check(
         &self,
         file: &D::File,
         found: &Found,
-        expected: Offset,
-        base: Offset,
+        (base, expected): (Offset, Offset),
+        verifies: bool,
     ) -> Result<Result<(), Invalid>, Error> {
         let header = &found.header;
         let within_reach = header.last_offset().minus(base) <= i64::from(i32::MAX);
@@ -287,10 +295,7 @@ impl<'a, D: Disk> Loader<'a, D> {
             let (base_offset, last_offset_delta) = (header.base_offset.0, header.last_offset_delta);
             return Ok(Err(Invalid::BadOffsets { base_offset, last_offset_delta, record_count: header.record_count }));
         }
-        if self.recovery.trust == Trust::Stopped {
-            return Ok(Ok(()));
-        }
-        Ok(record::check_crc(&read_batch(file, found.position, header)?))
+        Ok(if verifies { record::check_crc(&read_batch(file, found.position, header)?) } else { Ok(()) })
     }
 
     /// Whether the rest of the file is unused space from Kafka's `preallocate=true`.
@@ -388,7 +393,9 @@ impl<'a, D: Disk> Loader<'a, D> {
         self.refuse_legacy_messages(file, segment.base, position)?;
         // A power loss cannot explain the flaw: there was none, or this offset had been synced.
         let is_durable = self.recovery.trust != Trust::PowerLost || end < synced;
-        let has_batches = tail::batch_follows(file, position + 1, length, end)?;
+        // The previous batch may have a raised base offset. The one at `position` is then intact, although it is below `end`.
+        let is_overlapped = matches!(flaw, Some(Invalid::BadOffsets { .. })) && tail::is_batch(file, position, length)?;
+        let has_batches = is_overlapped || tail::batch_follows(file, position + 1, length, end)?;
         if self.audit.certainty == Certainty::Exact {
             let what = format!("{why}, although the node stopped cleanly");
             return Err(audit::loss(self.dir, segment.base, position, &what));

@@ -1,6 +1,7 @@
 //! Examines the bytes of a segment that follow its last valid batch.
 
 use crate::read::timestamps::read_batch;
+use crate::segment::scan::Scan;
 use crate::{DiskFile, Error};
 use record::{HEADER_BYTES, Header};
 use types::Offset;
@@ -35,6 +36,12 @@ pub(crate) fn batch_follows<F: DiskFile>(file: &F, position: u32, length: u32, e
         at += u32::try_from(read - HEADER_BYTES + 1).expect("a window is 1 MiB");
     }
     Ok(false)
+}
+
+/// Whether a complete batch with a matching checksum starts at `position`, whatever its offsets.
+pub(crate) fn is_batch<F: DiskFile>(file: &F, position: u32, length: u32) -> Result<bool, Error> {
+    let Ok(Some(found)) = Scan::new(file, position, length).next() else { return Ok(false) };
+    Ok(record::crc_matches(&read_batch(file, position, &found.header)?))
 }
 
 /// Whether the file holds only zeros from `position` to `length`.

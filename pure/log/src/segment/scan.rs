@@ -92,6 +92,17 @@ impl<'a, F: DiskFile> Scan<'a, F> {
         Ok(Some(found))
     }
 
+    /// Whether the end of the file, or a batch that continues its offsets, follows the batch that `next` has just returned.
+    pub(crate) fn confirms(&mut self, found: &Found) -> crate::DiskResult<bool> {
+        let next = self.next();
+        self.at = found.end();
+        match next {
+            Ok(next) => Ok(next.is_none_or(|next| next.header.base_offset == found.header.next_offset())),
+            Err(Stop::Bad { .. }) => Ok(false),
+            Err(Stop::Disk(error)) => Err(error),
+        }
+    }
+
     fn fill(&mut self) -> crate::DiskResult<()> {
         let want = if self.last_bytes > HOP_BYTES { HEADER_BYTES } else { CHUNK_BYTES };
         self.buffer.resize(want.min((self.end - self.at) as usize), 0);

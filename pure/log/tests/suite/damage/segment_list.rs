@@ -104,6 +104,33 @@ fn any_damage_to_a_segment_fails_only_the_reads_of_its_records_until_the_file_is
 }
 
 #[test]
+fn no_flipped_bit_in_a_header_cuts_off_the_intact_batch_behind_it() {
+    let (mut writer, last) = (Writer::new(1), "t-0/00000000000000000011.log");
+    writer.update(22, 5);
+    let (checkpoint, intact) = (writer.close(), files(&writer.disk));
+    // Nothing vouches for the records of a log from Kafka.
+    let inherited = Checkpoint { evidence: Evidence::default(), ..checkpoint.clone() };
+    let size = record::Header::parse(&intact[last]).unwrap().size_bytes();
+    for (bit, has_index) in (0..8 * record::HEADER_BYTES).flat_map(|bit| [(bit, true), (bit, false)]) {
+        let (mut files, case) = (intact.clone(), format!("bit {bit}, index: {has_index}"));
+        // In the batch at offset 20, which is the second to last.
+        files.get_mut(last).unwrap()[9 * size + bit / 8] ^= 1 << (bit % 8);
+        files.retain(|path, _| has_index || *path != last.replace(".log", ".index"));
+        let disk = disk_with(&files);
+        let recovered = inherited.recover(&disk, config(), Trust::Stopped).map(|(log, _)| log.end_offset());
+        assert!(recovered.is_err() || recovered == Ok(Offset(22)), "{case}: {recovered:?}");
+        assert_eq!(self::files(&disk)[last], files[last], "{case}");
+
+        // With a second damaged segment, the log opens although it differs from its list.
+        files.get_mut(FIRST).unwrap()[9] ^= 1;
+        let disk = disk_with(&files);
+        let damaged = checkpoint.serve(&disk, Trust::Stopped).unwrap().damaged_offsets();
+        assert_eq!(self::files(&disk)[last], files[last], "{case}");
+        assert!(bit / 8 < 16 || damaged == [Offset(0)..Offset(1), Offset(20)..Offset(21)], "{case}: {damaged:?}");
+    }
+}
+
+#[test]
 fn a_log_stays_closed_if_the_outcome_of_a_transaction_is_lost() {
     let mut writer = with_leading_markers(4, 15);
     writer.produce(2, true);
