@@ -158,9 +158,10 @@ impl<D: Disk> Manager<D> {
         state.job_done(&mut context, log, done.outcome)
     }
 
-    /// An elected replica removes those records from the manifest, instead of adopting them.
-    pub fn set_rewind(&mut self, now: Now, partition: TopicPartition, rewind: Option<Rewind>) {
-        self.open(now, partition).0.rewind = rewind;
+    /// Until the topic is promoted, an elected replica removes those records from the manifest, instead of adopting them.
+    pub fn set_rewind(&mut self, now: Now, partition: TopicPartition, rewind: Rewind, is_mirror: bool) {
+        let state = self.open(now, partition).0;
+        (state.rewind, state.is_mirror) = (Some(rewind), is_mirror);
     }
 
     /// Makes `take_due` return the partition at once.

@@ -105,11 +105,13 @@ pub struct Retired {
     pub extent: Extent,
 }
 
-/// A mirror's failback has given up what the leaders before `epoch` uploaded from `end` on.
+/// A mirror's failback has changed what the leaders before `epoch` uploaded from `end` on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Rewind {
     pub epoch: LeaderEpoch,
     pub end: Offset,
+    /// The records below this offset stay. Those from `end` on may belong to transactions that the failback reopens.
+    pub cut: Offset,
 }
 
 /// Every offset.
@@ -266,17 +268,14 @@ impl Manifest {
         self.extents.drain(..self.extents.partition_point(|extent| extent.end <= self.start)).collect()
     }
 
-    /// Without the extents that reach beyond the rewind's end. `None` if it has none, or continues after that rewind.
-    pub(crate) fn rewound(&self, rewind: Rewind) -> Option<Manifest> {
-        if self.end <= rewind.end || self.epochs.last()?.0 >= rewind.epoch {
-            return None;
-        }
+    /// Without the extents that reach beyond the rewind's end.
+    pub(crate) fn rewound(&self, rewind: Rewind) -> Manifest {
         let mut rest = Manifest { fingerprint: None, ..self.clone() };
         rest.extents.retain(|extent| extent.end <= rewind.end);
         rest.end = rest.extents.last().map_or(self.start.min(rewind.end), |last| last.end);
         rest.high_watermark = rest.end;
         rest.epochs.retain(|(_, first)| *first < rest.end);
-        Some(rest)
+        rest
     }
 
     /// Adds a segment. Unless it begins at `end`, everything before it must have been trimmed.

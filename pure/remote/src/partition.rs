@@ -101,7 +101,10 @@ pub(crate) struct Partition<D: Disk> {
     pub reader: Reader,
     pub writer: Option<Box<Writer<D>>>,
     pub restart: Option<Restart>,
+    /// The last failback.
     pub rewind: Option<Rewind>,
+    /// It has not been promoted since.
+    pub is_mirror: bool,
     /// The records below this offset are due at this time, whatever the upload interval.
     pub early_upload: Option<(Offset, Instant)>,
     offload: Offload,
@@ -121,6 +124,7 @@ impl<D: Disk> Partition<D> {
             writer: None,
             restart: None,
             rewind: None,
+            is_mirror: false,
             early_upload: None,
             offload: Offload::default(),
             recalling: Recalling::Idle,
@@ -138,6 +142,9 @@ impl<D: Disk> Partition<D> {
         may_recall: bool,
     ) -> Result<Needs, Error> {
         self.take_role(context, role);
+        if !matches!(role, Role::Leader { .. }) {
+            self.forget_rewound_objects(context, log);
+        }
         if let Some(view) = &self.reader.loader.view {
             types::mark!(
                 "leader-start-below-manifest",
@@ -213,6 +220,20 @@ impl<D: Disk> Partition<D> {
         }
     }
 
+    /// The indexes from before a failback can show a transaction as committed that it has reopened. An elected replica needs their
+    /// manifest, but a follower waits for the next one.
+    fn forget_rewound_objects(&mut self, context: &Context<'_, D>, log: &mut Log<D>) {
+        let view = self.reader.loader.view.as_ref().filter(|_| !context.tuning.is_read_only);
+        if view.zip(self.rewind).is_some_and(|(view, rewind)| view.precedes(rewind)) {
+            log.evict_all_chunks();
+            self.reader.abandon_requests();
+            if self.writer.is_none() {
+                types::mark!("follower-forgets-rewound-manifest");
+                self.reader.loader.forget();
+            }
+        }
+    }
+
     /// Updates the offset below which local segments may be deleted. Returns whether the log was restarted.
     fn follow(&mut self, context: &mut Context<'_, D>, log: &mut Log<D>, epoch: LeaderEpoch) -> Result<bool, Error> {
         self.restart.take_if(|restart| (restart.epoch, restart.position) != (epoch, log.end_offset()));
@@ -270,7 +291,7 @@ impl<D: Disk> Partition<D> {
     /// Fences earlier leaders, then adopts what they have uploaded. Returns whether the log was restarted.
     fn catch_up(&mut self, context: &mut Context<'_, D>, log: &mut Log<D>, epoch: LeaderEpoch) -> Result<bool, Error> {
         let writer = self.writer.as_mut().expect("an elected replica has a writer");
-        writer.rewind = self.rewind;
+        writer.rewind = self.rewind.filter(|_| self.is_mirror);
         writer.drive(context, &mut self.reader, log, None)?;
         // A writer that was passive may claim the partition after all, while this replica waits for its downloads.
         self.caught_up.take_if(|_| !writer.is_settled());
@@ -300,7 +321,7 @@ impl<D: Disk> Partition<D> {
                 }
             }
             // A mirror gets the markers from its source, at their offsets.
-            if !manifest.extents.is_empty() && self.rewind.is_none() {
+            if !manifest.extents.is_empty() && !self.is_mirror {
                 log.end_uploaded_transactions(context.now, epoch, manifest.end, &index.aborted)?;
             }
         }
@@ -494,8 +515,11 @@ fn has_later_epoch<D: Disk>(log: &mut Log<D>, epoch: LeaderEpoch, offset: Offset
 
 #[cfg(test)]
 mod tests {
-    use crate::{Layout, Manager, MemoryBucket, ProblemKind, Role, Storage, Tuning};
+    use crate::{
+        Layout, Manager, MemoryBucket, PartitionKeys, ProblemKind, Rewind, Role, Storage, Tuning, View, offline,
+    };
     use log::{Config, Identity, Log, MemoryDisk, Origin, Reason, RemoteConfig, Span};
+    use record::{EndTransaction, Template};
     use std::sync::Arc;
     use types::{Instant, LeaderEpoch, Now, Offset, PartitionIndex, ShardId, Timestamp, TopicId, TopicPartition};
 
@@ -645,6 +669,89 @@ mod tests {
             node.run(role);
             assert_eq!((node.log.end_offset(), node.quarantined()), (Offset(3), 2), "{role:?} {base}");
         }
+    }
+
+    /// A leader with three batches in each segment, which has uploaded those below `end`. Producer 1 commits offset 1 at 3, and
+    /// producer 2 commits offset 2 at 6.
+    fn with_transactions(bucket: &Arc<MemoryBucket>, end: i64) -> Node {
+        let mut node = Node::new(bucket, &[]);
+        node.log.set_config(Arc::new(Config {
+            segment_bytes: 250,
+            retention_ms: None,
+            ..Config::clone(node.log.config())
+        }));
+        for (offset, producer) in [-1, 1, 2, 1, -1, -1, 2, -1].into_iter().enumerate() {
+            let (producer_id, producer_epoch) = (types::ProducerId(producer), types::ProducerEpoch(0));
+            let own = Template { producer_id, producer_epoch, transactional: true, ..Template::default() };
+            let mut builder = record::Builder::new(if producer < 0 { Template::default() } else { own });
+            builder.append(node.now.wall, None, Some(b"value"), &[]);
+            let marker = EndTransaction { commit: true, coordinator_epoch: 0 }.batch(own, node.now.wall);
+            let batch = if [3, 6].contains(&offset) { marker } else { builder.finish() };
+            let mut batches = record::validate(batch, &Default::default()).unwrap();
+            node.log.append(node.now, &mut batches, LeaderEpoch(0), Origin::Coordinator).unwrap();
+        }
+        node.log.set_high_watermark(Offset(8));
+        let job = node.log.start_sync();
+        node.log.sync_done(job.run()).unwrap();
+        node.run(Role::Leader { epoch: LeaderEpoch(0), high_watermark: Offset(8), last_stable_offset: Offset(end) });
+        node
+    }
+
+    /// Cuts at offset 5. Returns the ends of the log and the manifest, and the committed offsets in the bucket.
+    fn fail_back(bucket: &MemoryBucket, mut node: Node) -> (i64, i64, Vec<i64>) {
+        let partition = TopicPartition { topic: TopicId::ZERO, partition: PartitionIndex(0) };
+        let rewind = Rewind { epoch: LeaderEpoch(3), end: Offset(2), cut: Offset(5) };
+        node.log.set_unclean_epoch(rewind.epoch);
+        node.log.discard(node.now, Span::From(rewind.cut), Reason::Diverged).unwrap();
+        node.manager.set_rewind(node.now, partition, rewind, true);
+        assert!(node.elect());
+        let (keys, mut committed) = (PartitionKeys::new("cluster", partition), Vec::new());
+        let manifest = View::read(bucket, &keys).unwrap().manifest;
+        offline::read_committed(bucket, &keys, &manifest, &mut |header, _| committed.push(header.base_offset.0))
+            .unwrap();
+        (node.log.end_offset().0, manifest.end.0, committed)
+    }
+
+    #[test]
+    fn a_failback_keeps_the_uploaded_records_below_its_cut_and_aborts_the_reopened_ones() {
+        for (uploaded, expected) in [(8, (5, 5, vec![0, 1, 4])), (4, (5, 4, vec![0, 1]))] {
+            let bucket = Arc::default();
+            assert_eq!(fail_back(&bucket, with_transactions(&bucket, uploaded)), expected);
+        }
+        // A replica without local records continues at the cut too, and so does its successor.
+        let bucket = Arc::default();
+        with_transactions(&bucket, 8);
+        for _ in 0..2 {
+            assert_eq!(fail_back(&bucket, Node::new(&bucket, &[])), (5, 5, vec![0, 1, 4]));
+        }
+    }
+
+    #[test]
+    fn a_follower_reads_no_object_until_the_failback_has_replaced_the_manifest() {
+        let (bucket, epoch) = (Arc::default(), LeaderEpoch(3));
+        let (leader, mut follower) = (with_transactions(&bucket, 8), Node::new(&bucket, &[]));
+        let partition = TopicPartition { topic: TopicId::ZERO, partition: PartitionIndex(0) };
+        let role = Role::Follower { epoch, is_in_sync: true };
+        follower.manager.restart_follower(follower.now, partition, &follower.log, epoch, Offset(0)..Offset(3));
+        let mut can_read = |rewind: Option<Rewind>| {
+            rewind.into_iter().for_each(|it| follower.manager.set_rewind(follower.now, partition, it, true));
+            (0..5).any(|_| {
+                follower.run(role);
+                follower.manager.read(follower.now, partition, &follower.log, Offset(2)).is_ok()
+            })
+        };
+        assert!(can_read(None));
+        assert!(!can_read(Some(Rewind { epoch, end: Offset(2), cut: Offset(5) })));
+        fail_back(&bucket, leader);
+        assert!(can_read(None));
+    }
+
+    #[test]
+    fn a_failback_gives_up_whole_segments_if_one_of_them_is_damaged() {
+        let bucket = Arc::default();
+        let node = with_transactions(&bucket, 8);
+        bucket.objects().retain(|key, _| !key.contains(&format!("/segments/{:020}-", 3)));
+        assert_eq!(fail_back(&bucket, node), (5, 0, Vec::new()));
     }
 
     #[test]

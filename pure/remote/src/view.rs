@@ -8,7 +8,9 @@ use crate::backoff::Backoff;
 use crate::context::{Context, ProblemKind};
 use crate::job::{JobClass, Outcome};
 use crate::keys::{self, CLAIM, CONFLICT, MANIFEST, PURGE, REBUILD};
-use crate::{Bucket, Error, ErrorKind, Manifest, ManifestId, PartitionKeys, Result, Retired, Term, document, manifest};
+use crate::{
+    Bucket, Error, ErrorKind, Manifest, ManifestId, PartitionKeys, Result, Retired, Rewind, Term, document, manifest,
+};
 use log::Disk;
 use std::ops::ControlFlow;
 use std::sync::Arc;
@@ -157,6 +159,13 @@ impl View {
         self.id.map(|id| id.term) == self.newest_term && (self.is_claimed || self.id.is_none())
     }
 
+    /// Whether a failback has yet to change this manifest.
+    pub(crate) fn precedes(&self, rewind: Rewind) -> bool {
+        let is_older = self.id.is_some_and(|id| id.term.leader_epoch < rewind.epoch);
+        self.manifest.end > if is_older { rewind.end } else { rewind.cut }
+            && self.manifest.epochs.last().is_some_and(|(epoch, _)| *epoch < rewind.epoch)
+    }
+
     /// Whether the oldest records may have been uploaded again since `older`. A new first page looks the same.
     pub(crate) fn may_replace(&self, older: &View) -> bool {
         let first = self.manifest.extents.first();
@@ -231,6 +240,11 @@ impl Loader {
     pub fn invalidate(&mut self) {
         (self.is_fresh, self.is_outdated, self.is_own, self.backoff) =
             (false, self.is_loading, false, Backoff::default());
+    }
+
+    /// The next lookup loads the view again.
+    pub fn forget(&mut self) {
+        (self.view, self.is_fresh) = (None, false);
     }
 
     pub fn fresh<D: Disk>(&mut self, context: &mut Context<'_, D>) -> Option<View> {

@@ -1,7 +1,9 @@
-//! Reads, checks and rewrites a partition's objects without a broker: for a restore, and to undo a deletion. Every function blocks.
+//! Reads, checks and rewrites a partition's objects without its log: for a restore, to undo a deletion, and for a failback.
+//! Every function blocks.
 
 mod builder;
 mod copy;
+mod cut;
 mod inspection;
 mod outcomes;
 mod plan;
@@ -14,6 +16,7 @@ mod undelete;
 
 pub use crate::audit::{Depth, Objects};
 pub use copy::{Copied, CopySource, copy};
+pub(crate) use cut::{Cut, cut};
 pub use inspection::Inspection;
 pub use plan::{Plan, Target};
 pub use retained::Retained;

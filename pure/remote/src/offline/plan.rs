@@ -62,7 +62,7 @@ pub struct Plan {
     outline: Vec<Damage>,
     /// By the base offset of the segment.
     findings: BTreeMap<Offset, Finding>,
-    rollback: Rollback,
+    pub(super) rollback: Rollback,
     /// It may leave out the objects after this id, although they are older than `source`.
     complete_to: Option<ObjectId>,
 }
@@ -334,7 +334,25 @@ impl Plan {
 
     /// Commits the planned state and `batches` to a partition that was claimed for `term`. It deletes nothing.
     pub fn publish(&self, objects: Objects<'_>, term: Term, batches: &[Bytes], now: Timestamp) -> Result<Uploaded> {
-        let (mut manifest, first_id) = (self.manifest.clone(), ObjectId { term, number: 0 });
+        let first_id = ObjectId { term, number: 0 };
+        let (mut manifest, mut last_id) = self.rewrite(objects, first_id, now)?;
+        manifest.skipped.extend(self.findings.values().map(|it| it.damage(self.manifest.start).offsets));
+        manifest.kept.extend(self.left_out(first_id));
+        if !batches.is_empty() {
+            append_segment(objects, &mut manifest, last_id.advance(), batches, now)?;
+        }
+        manifest.high_watermark = manifest.next_offset();
+        commit(objects, manifest, last_id)
+    }
+
+    /// Writes the segments that the plan changes, under the ids after `first_id`. Returns the manifest and the last id.
+    pub(super) fn rewrite(
+        &self,
+        objects: Objects<'_>,
+        first_id: ObjectId,
+        now: Timestamp,
+    ) -> Result<(Manifest, ObjectId)> {
+        let mut manifest = self.manifest.clone();
         let mut rewriter = Rewriter {
             source: objects,
             target: objects,
@@ -363,13 +381,7 @@ impl Plan {
             }
             manifest.fingerprint.take_if(|_| segment.end >= manifest.end);
         }
-        manifest.skipped.extend(self.findings.values().map(|it| it.damage(self.manifest.start).offsets));
-        manifest.kept.extend(self.left_out(first_id));
-        if !batches.is_empty() {
-            append_segment(objects, &mut manifest, rewriter.id.advance(), batches, now)?;
-        }
-        manifest.high_watermark = manifest.next_offset();
-        commit(objects, manifest, rewriter.id)
+        Ok((manifest, rewriter.id))
     }
 }
 

@@ -63,6 +63,13 @@ impl Rewriter<'_> {
             Item::Batch(_, batch) => self.push(&mut builder, batch),
             Item::Hole(end) => self.bridge(&mut builder, end, (&aborted, known_below), time),
         })?;
+        // An earlier index may not know where its transactions end, so it says nothing about their producers' next ones.
+        let is_open = |it: &AbortedRange| {
+            builder.producers.open().any(|(id, first, _)| id == it.producer_id && first < offsets.start)
+        };
+        let own = aborted.split_off(self.previous.aborted.len());
+        aborted.retain(is_open);
+        aborted.extend(own);
         for (producer_id, first_offset, _) in builder.producers.open() {
             let is_unknown = later.is_none() && first_offset >= known_below;
             let open = AbortedRange { producer_id, first_offset, last_offset: offsets.end };

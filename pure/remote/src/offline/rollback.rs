@@ -60,8 +60,13 @@ impl Rollback {
         })?;
         // Any transaction up to that time has its marker in the bucket.
         let open = producers.open().filter(|(id, first, _)| aborted_at(&aborted, *id, *first).is_none());
-        rollback.aborted.extend(open.map(|(id, first, _)| ((id, first), Offset(i64::MAX))));
+        rollback.aborted.extend(Rollback::of_open(open.map(|(id, first, _)| (id, first))).aborted);
         Ok((rollback, findings))
+    }
+
+    /// Aborts transactions without a marker, given by their producers and first offsets.
+    pub fn of_open(open: impl Iterator<Item = (ProducerId, Offset)>) -> Rollback {
+        Rollback { aborted: open.map(|it| (it, Offset(i64::MAX))).collect(), has_backdated_commit: false }
     }
 
     pub fn len(&self) -> usize {

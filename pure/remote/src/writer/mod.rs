@@ -26,6 +26,7 @@
 //!   uploads from 100 again under its own names, and its sweep deletes what A has left.
 
 mod commit;
+mod failback;
 mod garbage;
 mod splice;
 mod upload;
@@ -36,6 +37,7 @@ mod tests;
 use crate::backoff::Backoff;
 use crate::context::{Context, ProblemKind};
 use crate::job::{self, JobClass};
+use crate::offline::Cut;
 use crate::partition::{Agreement, compare_elected, compare_view};
 use crate::progress::Samples;
 use crate::reader::Reader;
@@ -80,6 +82,7 @@ enum Phase {
 pub(crate) enum Outcome<F> {
     Disputed(Result<()>),
     Claimed(Result<()>),
+    Cut(Result<Box<failback::Attempt>>),
     /// With the number of the segment.
     Scanned(u64, Result<Exported<F>, Error>),
     /// With the numbers of the segment and the part.
@@ -97,6 +100,7 @@ pub(crate) struct Writer<D: Disk> {
     /// The log may have another history than the bucket, so it must take nothing from there.
     pub is_disputed: bool,
     pub rewind: Option<Rewind>,
+    cut: Option<Box<failback::Attempt>>,
     /// The records that the log has left to the bucket, while its manifest lacks them.
     required: Option<Uploaded>,
     phase: Phase,
@@ -138,6 +142,7 @@ impl<D: Disk> Writer<D> {
             is_read_only,
             is_disputed: false,
             rewind: None,
+            cut: None,
             required: None,
             phase: Phase::Survey { is_passive: false },
             last_id: ObjectId::default(),
@@ -241,10 +246,14 @@ impl<D: Disk> Writer<D> {
         leader: Option<Leader>,
         stored: &View,
     ) -> Result<(), Error> {
-        let view = &match self.rewind.filter(|_| leader.is_none() && !self.is_read_only) {
-            Some(rewind) => rewound(context, log, stored, rewind)?,
-            None => stored.clone(),
+        let (view, removed) = match self.rewind.filter(|_| leader.is_none() && !self.is_read_only) {
+            Some(rewind) => match self.rewound(context, log, stored, rewind)? {
+                Some(Cut { manifest, removed }) => (View { manifest: Arc::new(manifest), ..stored.clone() }, removed),
+                None => return Ok(()),
+            },
+            None => (stored.clone(), Vec::new()),
         };
+        let view = &view;
         let has_uploads = log.config().remote.uploads && (leader.is_none() || log.end_offset() > Offset::ZERO);
         let is_needless = !has_uploads && view.newest_term.is_none() && !log.has_remote_records();
         types::mark!(
@@ -324,14 +333,16 @@ impl<D: Disk> Writer<D> {
                 if has_gap || leader.is_none() && self.epoch > LeaderEpoch(0) {
                     // An earlier leader's newer objects may only be late, and be the last copy of records that this log lacks.
                     let first = view.id.unwrap_or_default().advance();
-                    Arc::make_mut(&mut self.previous.manifest).kept.push(first..=self.last_id);
+                    Arc::make_mut(&mut self.previous.manifest)
+                        .kept
+                        .push(first..=ObjectId { number: 0, ..self.last_id });
                 }
                 self.deletion = log.start_offset();
                 let is_successor =
                     view.id.is_some() || log.epoch_at(log.start_offset()).is_some_and(|it| it < self.epoch);
                 self.schedule =
                     if is_successor { Schedule::after(context, &base, log.end_offset()) } else { Schedule::default() };
-                let removed = stored.manifest.extents[base.extents.len()..].to_vec();
+                let removed = if base.extents.is_empty() { stored.manifest.extents.clone() } else { removed };
                 self.commit_without(context, log, (base, removed), leader);
                 self.garbage.request_sweep();
             }
@@ -384,8 +395,10 @@ impl<D: Disk> Writer<D> {
         reader: &mut Reader,
         outcome: Outcome<D::File>,
     ) -> Result<(), Error> {
-        self.is_busy &=
-            !matches!(outcome, Outcome::Disputed(_) | Outcome::Claimed(_) | Outcome::Written(_) | Outcome::Listed(_));
+        self.is_busy &= !matches!(
+            outcome,
+            Outcome::Disputed(_) | Outcome::Claimed(_) | Outcome::Cut(_) | Outcome::Written(_) | Outcome::Listed(_)
+        );
         match outcome {
             Outcome::Disputed(Ok(())) => {
                 context.resolve(ProblemKind::Upload);
@@ -393,17 +406,19 @@ impl<D: Disk> Writer<D> {
                 reader.loader.invalidate();
             }
             Outcome::Claimed(Ok(())) => {
-                (self.phase, self.backoff) = (Phase::Adopt, Backoff::default());
+                (self.phase, self.backoff, self.cut) = (Phase::Adopt, Backoff::default(), None);
                 reader.loader.invalidate();
             }
             Outcome::Claimed(Err(error)) if error.kind == ErrorKind::NotFound => {
                 context.report(ProblemKind::Conflict, describe_lost_claim(context));
                 context.delay(&mut self.backoff);
             }
+            Outcome::Cut(Ok(attempt)) => self.cut = Some(attempt),
             Outcome::Written(Ok(())) => self.commit.iter_mut().for_each(Commit::written),
             Outcome::Listed(Ok(listing)) => self.confirm(context, reader, &listing),
             Outcome::Disputed(Err(error))
             | Outcome::Claimed(Err(error))
+            | Outcome::Cut(Err(error))
             | Outcome::Written(Err(error))
             | Outcome::Listed(Err(error)) => self.failed(context, error.message),
             Outcome::Scanned(number, scanned) => return self.scanned(context, number, scanned),
@@ -430,19 +445,6 @@ fn start<D: Disk>(
     work: impl FnOnce(&dyn Bucket) -> Outcome<D::File> + Send + 'static,
 ) {
     context.start(class, move |bucket| job::Outcome::Written(token, work(bucket)));
-}
-
-/// The view that an elected replica continues after a failback. Whole extents are removed, so the log may begin behind the
-/// remaining ones. It then restarts at their end, and the mirror link copies the rest again.
-fn rewound<D: Disk>(context: &Context<'_, D>, log: &mut Log<D>, stored: &View, rewind: Rewind) -> Result<View, Error> {
-    if log.latest_epoch() >= Some(rewind.epoch) || stored.id.is_none() {
-        return Ok(stored.clone());
-    }
-    let manifest = stored.manifest.rewound(rewind).map_or(stored.manifest.clone(), Arc::new);
-    if log.has_remote_records() && manifest.next_offset() < log.local_start_offset() {
-        log.discard(context.now, Span::All { restart_at: log.start_offset() }, Reason::Unverified)?;
-    }
-    Ok(View { manifest, ..stored.clone() })
 }
 
 /// Whether the topic neither uploads to the bucket nor needs anything from it.

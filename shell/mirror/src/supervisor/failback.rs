@@ -20,7 +20,7 @@
 //! 6. The link copies from 100 on.
 //!
 //! If a transaction began at 98 and had its marker at 102, the cut reopens it. The client then saves the records from
-//! 98 on, and a manifest in the bucket gives up its extents from there. The rest of that transaction is copied under
+//! 98 on, and the bucket's segments from there on are replaced. The rest of that transaction is copied under
 //! its original producer id, so that the source's marker ends it.
 //!
 //! Where a cut would not leave equal logs, as in a compacted topic, the whole topic is copied again instead
@@ -31,8 +31,8 @@
 //! - The link's groups return to the start of each log until the first safe point, so one that the source has not
 //!   copied must be excluded or deleted. Other groups move back to the truncation, and must have no offsets in a
 //!   recreated topic.
-//! - Objects in the bucket with removed records are deleted after the grace period. Their other records are uploaded,
-//!   or copied, again.
+//! - Objects in the bucket with removed records are deleted after the grace period. In a tiered topic, their other
+//!   records are first written to new objects, while the partition has no leader. Otherwise they are uploaded again.
 //! - A schema version that only this cluster has keeps its id. It is soft-deleted, or moves to the subject
 //!   `SUBJECT.set-aside-ID` if the source has used its number again.
 //! - Retention is off until the records are saved, unless the link has its own.
@@ -42,8 +42,8 @@
 //! - A compacted topic with diverged records, because compaction may have removed older values in their favor, or one
 //!   whose outage exceeds half of `delete.retention.ms`.
 //! - A topic that has already deleted some of its diverged records, as Kafka Streams does.
-//! - A tiered topic that has diverged before the end of the source's copy, as after a power loss, or one whose records
-//!   were deleted up to the middle of a batch.
+//! - A tiered topic that has diverged before the end of the source's copy, as after a power loss, one whose records
+//!   were deleted up to the middle of a batch, or one of which the source has copied more than it has recorded.
 //!
 //! A link with its own retention saves all records of such a topic. If the source lacks the oldest ones, it stops
 //! instead, until the topic is exported and deleted here.
@@ -100,7 +100,7 @@ impl Supervisor {
         if let Some((name, why)) = failures.first_key_value() {
             return Err(format!("{}: {why}", title(name)).into());
         }
-        let (mut partitions, mut is_split) = (Vec::new(), false);
+        let (mut partitions, mut is_split, mut is_longer) = (Vec::new(), false, false);
         for (name, (route, log)) in &logs {
             let LogOffsets { start, stable, end } = log.offsets;
             if stable < end {
@@ -118,13 +118,21 @@ impl Supervisor {
                     && (1..=cut).contains(&start)
                     && cut < end
                     && self.splits_batch((name, *route), start).await?;
+            // After an election, the source may have more of the copy than it has recorded, and with it a commit marker.
+            is_longer = is_longer
+                || is_tiered(configs)
+                    && first < cut
+                    && self.pass_equal(name, [*route, topology.route(name)?], cut).await? > cut;
             partitions.push(DivergedPartition { partition: name.1.0, start, first, cut, end, copied });
         }
         let outage_ms = copy.complete_at_ms.map_or(i64::MAX, |at| self.host.now().wall.0 - at);
         types::mark!("failback-log-starts-within-batch", is_split);
-        // The bucket gives up whole segments, so the copy may have to continue at the log's start. It appends only whole batches.
+        // The bucket may give up whole segments, so the copy may have to continue at the log's start. It appends only whole batches.
         let split = is_split.then_some("it is tiered, and its log starts within a batch");
-        let copied_again = obstacle_to_cut(&partitions, configs, outage_ms).or(split).map(str::to_owned);
+        // The bucket will list the reopened transactions as aborted.
+        let longer =
+            is_longer.then_some("it is tiered, and the source may have committed a transaction that the cut reopens");
+        let copied_again = obstacle_to_cut(&partitions, configs, outage_ms).or(split).or(longer).map(str::to_owned);
         if let Some(why) = copied_again.as_ref().filter(|_| self.link.spec.keeps_history()) {
             for it in partitions.iter().filter(|it| it.start < it.cut) {
                 let name = (topic.clone(), PartitionIndex(it.partition));

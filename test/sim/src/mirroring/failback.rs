@@ -9,7 +9,7 @@ use crate::tiered::FaultyBucket;
 use client::TopicPartition;
 use mirror::requests::Query;
 use mirror::status::DivergedTopic;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use types::{Offset, PartitionIndex, TopicId};
 
 /// Returns the reversed link. `ends` become the offsets below which the former source keeps its own records.
@@ -32,7 +32,10 @@ pub async fn reverse(Link { run, source, destination, .. }: &Link, ends: &mut En
         let plans: Vec<DivergedTopic> =
             source.request(Query::PlanSetAside { link: name.clone(), topics: Vec::new() }.expecting()).await?;
         if let Some((bucket, _)) = &source.site.bucket {
-            plans.iter().filter(|it| saved.get(&it.name) != Some(*it)).for_each(|plan| announce(bucket, plan));
+            plans
+                .iter()
+                .filter(|it| saved.get(&it.name) != Some(*it))
+                .for_each(|plan| announce(bucket, plan, &originals));
         }
         saved.extend(plans.iter().map(|it| (it.name.clone(), it.clone())));
         source.request(Query::SetAside { link: name.clone(), saved: plans }.expecting::<()>()).await?;
@@ -49,12 +52,22 @@ pub async fn reverse(Link { run, source, destination, .. }: &Link, ends: &mut En
 }
 
 /// Tells the bucket's checks what the plan gives up.
-fn announce(bucket: &FaultyBucket, plan: &DivergedTopic) {
+fn announce(bucket: &FaultyBucket, plan: &DivergedTopic, originals: &BTreeMap<TopicPartition, Log>) {
     let (mut state, topic) = (bucket.state(), TopicId::parse(&plan.id).expect("it is an id"));
     state.deleted.extend(plan.copied_again.as_ref().map(|_| topic));
     for it in plan.partitions.iter().filter(|it| it.cut < it.end) {
         let end = Offset(if it.cut < it.copied { it.start } else { it.first });
-        state.rewinds.insert(types::TopicPartition { topic, partition: PartitionIndex(it.partition) }, end);
+        let partition = types::TopicPartition { topic, partition: PartitionIndex(it.partition) };
+        state.rewinds.insert(partition, end);
+        let original = originals.get(&(plan.name.as_str().into(), partition.partition));
+        let mut ended = BTreeSet::new();
+        for (offset, entry) in original.iter().flat_map(|log| log.all.range(it.first.min(it.cut)..it.cut).rev()) {
+            if !matches!(entry.content, Content::Record { .. }) {
+                ended.insert(entry.producer);
+            } else if !ended.contains(&entry.producer) {
+                state.reopened.insert((partition, Offset(*offset)));
+            }
+        }
     }
 }
 

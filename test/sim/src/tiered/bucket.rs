@@ -32,6 +32,8 @@ pub struct State {
     pub deleted: BTreeSet<TopicId>,
     /// The offsets from which a failback may take uploads back, once.
     pub rewinds: BTreeMap<TopicPartition, Offset>,
+    /// The records of the transactions that a failback reopens, and so aborts.
+    pub reopened: BTreeSet<(TopicPartition, Offset)>,
 }
 
 /// How often a run has reached the paths of remote storage.
@@ -74,9 +76,18 @@ enum Change {
 
 impl FaultyBucket {
     pub fn new(seed: u64) -> FaultyBucket {
-        let (late, damaged, partitions, paths, deleted, rewinds) = Default::default();
-        let state =
-            State { rng: Rng::new(seed), failure_percent: 0, late, damaged, partitions, paths, deleted, rewinds };
+        let (late, damaged, partitions, paths, deleted, rewinds, reopened) = Default::default();
+        let state = State {
+            rng: Rng::new(seed),
+            failure_percent: 0,
+            late,
+            damaged,
+            partitions,
+            paths,
+            deleted,
+            rewinds,
+            reopened,
+        };
         FaultyBucket { objects: MemoryBucket::default(), state: Mutex::new(state) }
     }
 
@@ -207,10 +218,11 @@ impl FaultyBucket {
             return;
         }
         let uploads = state.partitions.entry(partition).or_default();
+        let is_reopened = |offset| state.reopened.contains(&(partition, offset));
         if manifest.next_offset() < uploads.manifest.next_offset()
             && let Some(end) = state.rewinds.remove(&partition)
         {
-            uploads.rewind(end);
+            uploads.rewind(end, manifest.end);
         }
         let mut live = BTreeSet::from([key.to_owned()]);
         // The objects of a deleted topic disappear while its leader still writes.
@@ -229,7 +241,9 @@ impl FaultyBucket {
                     let index = if trailer.is_empty() { read(&keys.document(segment)) } else { trailer };
                     let index = Index::decode(&index).expect("an index is valid");
                     let parts = (0..segment.parts).map(|part| read(&keys.part(segment, part)));
-                    parts.for_each(|part| uploads.add(&manifest, segment.id.term.leader_epoch, &index, &part));
+                    parts.for_each(|part| {
+                        uploads.add((&manifest, &is_reopened), segment.id.term.leader_epoch, &index, &part)
+                    });
                 }
                 live.extend(keys.all(segment));
             }
@@ -257,14 +271,20 @@ impl Uploads {
         id.is_some_and(|id| self.manifest.keeps(id)) && !self.restored_keys.contains(key)
     }
 
-    /// Forgets the extents that reach beyond `end`.
-    fn rewind(&mut self, end: Offset) {
+    /// Forgets the records from `new_end` on, as far as their extents reach beyond `end`.
+    fn rewind(&mut self, end: Offset, new_end: Offset) {
         let kept = self.manifest.extents.iter().map(|it| it.end).rfind(|it| *it <= end);
-        self.manifest.end = kept.unwrap_or(self.manifest.start);
+        self.manifest.end = kept.unwrap_or(self.manifest.start).max(new_end);
         self.records.retain(|offset, _| *offset < self.manifest.end);
     }
 
-    fn add(&mut self, manifest: &Manifest, uploader_epoch: LeaderEpoch, index: &Index, batches: &[u8]) {
+    fn add(
+        &mut self,
+        (manifest, is_reopened): (&Manifest, &dyn Fn(Offset) -> bool),
+        uploader_epoch: LeaderEpoch,
+        index: &Index,
+        batches: &[u8],
+    ) {
         let topic = &manifest.topic;
         types::mark!("upload-spans-log-start", entries(batches).iter().any(|(_, offset, _)| *offset < manifest.start));
         // The log start offset can lie within a batch, whose deleted records an unclean election may have replaced.
@@ -273,7 +293,9 @@ impl Uploads {
                 |it: &log::AbortedRange| it.producer_id == header.producer_id && it.overlaps(offset, offset.next());
             let is_aborted = entry.is_transactional && index.aborted.iter().any(aborts);
             let uploaded = Uploaded { entry, epoch: header.leader_epoch, uploader_epoch, is_aborted };
-            let before = *self.records.entry(offset).or_insert(uploaded);
+            let before = self.records.entry(offset).or_insert(uploaded);
+            before.is_aborted |= is_aborted && is_reopened(offset);
+            let before = *before;
             assert_eq!(
                 Uploaded { uploader_epoch, ..before },
                 uploaded,
