@@ -24,14 +24,11 @@ const ANY: i8 = 2;
 /// The required name for each entity type: `Some(None)` is the default entity, and `None` matches any.
 type Filter = BTreeMap<Text, Option<Option<Text>>>;
 
-type FilterError = (ErrorCode, String);
-
 pub(crate) fn start_describe(shard: &mut Shard, request: Request, body: DescribeClientQuotasRequest) -> Step {
     let filter = match filter(&body.components) {
         Ok(filter) => filter,
-        Err((error_code, message)) => {
-            shard.context.metrics.error(request.key, error_code);
-            let error_message = Some(Text::from(message));
+        Err(refused) => {
+            let (error_code, error_message) = request.counted_error(shard, Err(refused));
             return request.reply(&DescribeClientQuotasResponse {
                 error_code,
                 error_message,
@@ -55,8 +52,8 @@ pub(crate) fn start_describe(shard: &mut Shard, request: Request, body: Describe
     request.reply(&DescribeClientQuotasResponse { entries: Some(entries.collect()), ..Default::default() })
 }
 
-fn filter(components: &[ComponentData]) -> Result<Filter, FilterError> {
-    let invalid = |why: String| Err((ErrorCode::INVALID_REQUEST, why));
+fn filter(components: &[ComponentData]) -> Result<Filter, Refused> {
+    let invalid = |why: String| Err(Refused::new(ErrorCode::INVALID_REQUEST, why));
     let mut filter = Filter::new();
     for ComponentData { entity_type: kind, match_type, r#match: name, .. } in components {
         if kind.is_empty() {
@@ -66,7 +63,7 @@ fn filter(components: &[ComponentData]) -> Result<Filter, FilterError> {
             return invalid(format!("The filter repeats the entity type {kind}."));
         }
         if ![USER, CLIENT_ID, IP].contains(&kind.as_str()) {
-            return Err((ErrorCode::UNSUPPORTED_VERSION, format!("Unsupported entity type {kind}")));
+            return Err(Refused::new(ErrorCode::UNSUPPORTED_VERSION, format!("Unsupported entity type {kind}")));
         }
         let unexpected_match = |what| invalid(format!("MATCH_TYPE_{what} takes no name to match."));
         let wanted = match (*match_type, name) {

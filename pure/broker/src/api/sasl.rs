@@ -8,6 +8,7 @@ use crate::interface::audit::{AuditAction, AuditEvent};
 use crate::interface::{ConnId, Frame};
 use crate::requests::sasl_authentication::{KnownUsers, SaslSession, Stage};
 use crate::requests::with_length;
+use ::metadata::Refused;
 use bytes::Bytes;
 use sasl::{Authenticated, AuthenticationFailure, SaslMechanism, ServerExchange, ServerStep};
 use types::{ErrorCode, Text};
@@ -80,7 +81,7 @@ pub(crate) fn start_authenticate(shard: &mut Shard, request: Request, body: Sasl
         Err(AuthenticationFailure { told, why }) => {
             let error_code = ErrorCode::SASL_AUTHENTICATION_FAILED;
             shard.context.metrics.error(request.key, error_code);
-            let error_message = Some(Text::from(told));
+            let error_message = Some(Text::from(Refused::new(error_code, told).message));
             let step = request.reply(&SaslAuthenticateResponse { error_code, error_message, ..Default::default() });
             refuse(shard, step, why)
         }
@@ -177,6 +178,9 @@ fn evaluate(shard: &mut Shard, connection: ConnId, message: &[u8]) -> Result<Res
         }
         ServerStep::Welcome(token, Authenticated { name, by_delegation_token, expires_at_ms }) => {
             let principal = Text::from(format!("User:{name}"));
+            if i16::try_from(principal.len()).is_err() {
+                return Err(refused("the principal is longer than the 32767 bytes that a response can hold"));
+            }
             check_unchanged(session, &principal)?;
             let lifetime_ms = session.complete(now, principal.clone(), login.mechanism(), expires_at_ms);
             shard.connections.name_principal(connection, principal, by_delegation_token);

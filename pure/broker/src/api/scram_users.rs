@@ -38,7 +38,8 @@ pub(crate) fn start_describe(shard: &mut Shard, request: Request, body: Describe
             Some(CredentialInfo { mechanism, iterations: credential.iterations, ..Default::default() })
         };
         let infos: Vec<CredentialInfo> = [SCRAM_SHA_256, SCRAM_SHA_512].into_iter().filter_map(info).collect();
-        let refused = |code, message: &str| (code, Some(Text::from(format!("{message}: {user}"))), Vec::new());
+        let refused =
+            |code, why: &str| (code, Some(Refused::new(code, format!("{why}: {user}")).message.into()), Vec::new());
         let (error_code, error_message, credential_infos) = match (times, infos.is_empty()) {
             (1, false) => (ErrorCode::NONE, None, infos),
             (1, true) => refused(ErrorCode::RESOURCE_NOT_FOUND, "The user has no SCRAM credentials."),

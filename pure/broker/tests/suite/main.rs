@@ -30,6 +30,7 @@ mod kafka_4_4;
 mod kafka_nodes;
 mod large_changes;
 mod listeners;
+mod long_strings;
 mod matrices;
 mod metrics;
 mod missing_replicas;

@@ -170,8 +170,8 @@ fn record_responses(peer: &mut impl Peer) -> String {
     transcript
 }
 
-#[test]
-fn token_authorization_matches_kafkas() {
+/// A broker with connections of alice and bob.
+fn logged_in() -> Ours {
     let mut world = Brokers::single(MemoryDisk::new(1), 1, SETTINGS);
     let gate = Arc::new(ListenerSecurity {
         mechanisms: vec![(SaslMechanism::Plain, None)],
@@ -185,8 +185,23 @@ fn token_authorization_matches_kafkas() {
         assert_eq!(response.error_code, ErrorCode::NONE);
         connection
     });
+    Ours(world, connections)
+}
+
+#[test]
+fn token_authorization_matches_kafkas() {
     let kafka = std::fs::read_to_string(KAFKA).expect("it is beside this file");
-    pretty(&record_responses(&mut Ours(world, connections)), &kafka);
+    pretty(&record_responses(&mut logged_in()), &kafka);
+}
+
+#[test]
+fn a_renewer_whose_principal_does_not_fit_a_metadata_record_is_refused() {
+    let mut ours = logged_in();
+    // The record has the name behind `User:`.
+    let codes = [32_763, 32_762].map(|bytes| create(&mut ours, true, None, ("User", &"a".repeat(bytes))).error_code);
+    assert_eq!(codes, [ErrorCode::INVALID_REQUEST, ErrorCode::NONE]);
+    assert_eq!(describe(&mut ours, true, None).tokens.len(), 1);
+    Brokers::single(ours.0.shut_down(), 1, SETTINGS);
 }
 
 fn pretty(ours: &str, kafka: &str) {

@@ -235,6 +235,12 @@ impl ControllerHost {
             return (decision, Err((ErrorCode::INVALID_CONFIG, reason.to_owned())));
         }
         let records: Vec<Bytes> = decision.records.iter().map(|record| record.encode(wire_version(record))).collect();
+        // No node could start again with a string that the decoder refuses. Shorter records cannot have one.
+        let mut long = records.iter().filter(|record| record.len() > usize::from(i16::MAX.unsigned_abs()));
+        if long.any(|record| Record::decode(record.clone()).is_err()) {
+            let why = "a name or value is too long to be stored: the limit is 32767 bytes";
+            return (decision, Err((ErrorCode::INVALID_REQUEST, why.to_owned())));
+        }
         if !records.is_empty() {
             if let Err(error) = self.store.append(now, active.epoch, &records) {
                 let refused = match error {

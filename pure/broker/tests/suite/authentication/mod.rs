@@ -171,6 +171,25 @@ fn sasl_tokens_are_raw_after_handshake_version_0() {
 }
 
 #[test]
+fn a_principal_and_the_errors_that_quote_it_fit_a_response() {
+    let (mut world, _) = world();
+    // `User:` and the first name have 32,767 bytes.
+    let [longest, too_long] = [32_762, 32_763].map(|bytes| "a".repeat(bytes));
+    let gate = Arc::new(ListenerSecurity {
+        mechanisms: vec![(SaslMechanism::Plain, Some(10_000))],
+        passwords: [&*longest, &too_long, "alice"].map(|user| (user.to_owned(), "pencil".to_owned())).into(),
+        message_bytes_max: 1 << 20,
+        ..ListenerSecurity::default()
+    });
+    let [first, second] = [2, 3].map(|number| connect(&mut world, number, gate.clone()));
+    let codes = [(first, &*longest), (first, "alice"), (second, &too_long)].map(|(client, user)| {
+        world.sleep_ms(2_000);
+        log_in(&mut world, client, SaslMechanism::Plain, credentials(user, "pencil", false)).error_code
+    });
+    assert_eq!(codes, [ErrorCode::NONE, ErrorCode::SASL_AUTHENTICATION_FAILED, ErrorCode::SASL_AUTHENTICATION_FAILED]);
+}
+
+#[test]
 fn a_session_with_a_lifetime_must_reauthenticate() {
     let (mut world, _) = world();
     let client = connect(&mut world, 2, gate(Some(10_000)));

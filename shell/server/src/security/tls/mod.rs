@@ -10,9 +10,7 @@ mod reconfiguration;
 mod self_test;
 mod session;
 
-pub use certificate_reload::{
-    Listeners, TlsListener, TlsMetrics, certificates, expiry_warnings, keep, register_listeners,
-};
+pub use certificate_reload::{Listeners, TlsListener, TlsMetrics, certificates, expiry_warnings, keep};
 pub use handshake::{Established, Failure, Handshakes, connect_tls};
 pub use reconfiguration::{check_inter_broker, check_names};
 pub use self_test::try_certificate;
@@ -168,6 +166,9 @@ impl Server {
     /// Maps a client certificate to a principal name.
     fn user(&self, certificate: &Certificate<'_>) -> Result<String, String> {
         let name = certificate.subject().ok_or("the subject of the client certificate is malformed")?;
+        if i16::try_from(format!("User:{name}").len()).is_err() {
+            return Err("the subject of the client certificate is too long for a principal in a response".to_owned());
+        }
         self.names
             .user(&name)
             .ok_or_else(|| format!("no rule in ssl.principal.mapping.rules matches the client certificate {name}"))
