@@ -136,7 +136,7 @@ async fn take_snapshot(sources: &Sources) -> Snapshot {
         now: clock::wall(),
         disks: watchdog.latencies.clone(),
         usage: platform::usage(),
-        tls: tls::certificates(),
+        tls: tls::certificates(&watchdog.tls_listeners),
         bucket: watchdog.bucket.clone(),
         links: watchdog.mirror.metrics(),
         uptime,

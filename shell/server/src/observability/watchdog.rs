@@ -27,6 +27,7 @@ pub struct Watchdog {
     pub(crate) advertised: Vec<(String, u16)>,
     /// The unreachable ones, with the connection error.
     pub(crate) unreachable: Mutex<BTreeMap<(String, u16), String>>,
+    pub(crate) tls_listeners: tls::Listeners,
     pub(crate) bucket: Option<Arc<ObjectBucket>>,
     pub(crate) memory: Arc<NetworkMemory>,
     pub(crate) mirror: Arc<mirroring::Port>,
@@ -47,7 +48,8 @@ impl Watchdog {
                 format!("{what}. Check advertised.listeners, unless only clients can reach that address"),
             )
         });
-        let certificates = tls::expiry_warnings().into_iter().map(|text| HealthIssue::note("certificate", text));
+        let certificates =
+            tls::expiry_warnings(&self.tls_listeners).into_iter().map(|text| HealthIssue::note("certificate", text));
         let shortages = self.memory.health_issues(now);
         let excess = allocator::health_issue(self.memory.budget());
         let services = self.mirror.warnings(now).into_iter().chain(self.startup_task.issue());

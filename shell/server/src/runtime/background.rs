@@ -46,7 +46,6 @@ impl BackgroundThread {
                 if let Some(directory) = self.metadata_dir {
                     tokio::task::spawn_local(stop_when_vanished(directory, first.clone()));
                 }
-                tls::register_listeners(self.tls_listeners.clone());
                 let clients = move || self.doors.current().outward.link_tls.values().cloned().collect();
                 tokio::task::spawn_local(tls::keep(self.tls_listeners, clients));
                 tokio::task::spawn_local(diagnostics::serve(self.diagnoses, sources.clone()));

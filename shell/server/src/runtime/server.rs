@@ -6,7 +6,7 @@ use crate::network::listener::Placement;
 use crate::observability::diagnostics;
 use crate::observability::extension::{Extension, NodeView};
 use crate::observability::http;
-use crate::runtime::background::{self, BackgroundThread, Task, ZooKeeperTask};
+use crate::runtime::background::{BackgroundThread, Task, ZooKeeperTask};
 use crate::runtime::mailbox::Mail;
 use crate::runtime::shard::{Resources, SharedShard};
 use crate::runtime::shard_thread::{Event, Frontend, ShardThread};
@@ -79,7 +79,6 @@ impl Server {
         let reservation_max =
             Duration::from_millis(config.settings.get(setting!(broker::MAINTENANCE_WAIT)).unsigned_abs());
         let placement = Placement { has_control_shard, controller_listener: peer.is_some().then_some(addresses.len()) };
-        let tls_listeners = background::tls_listeners(&config);
         let mut http = http::bind(&config)?;
         let withholds_pages = diagnostics::withholds_pages(&config);
         let log = config.settings.get(setting!(broker::AUDIT_LOG)).map_or("", |log| log.as_str());
@@ -119,7 +118,7 @@ impl Server {
             metadata_dir: prepared.metadata_dir,
             http,
             zookeeper_task,
-            tls_listeners,
+            tls_listeners: view.watchdog.tls_listeners.clone(),
             doors: config.doors,
             tasks: spawned_tasks,
             diagnoses: diagnostics::Requests { tickets, withholds_pages },

@@ -142,6 +142,7 @@ pub(super) fn prepare(config: &mut Config) -> Result<Prepared, String> {
         latencies: present.iter().map(|disk| disk.latency().clone()).collect(),
         advertised: booted.advertised.iter().map(|(host, port)| (host.to_string(), *port)).collect(),
         unreachable: Default::default(),
+        tls_listeners: super::background::tls_listeners(config),
         bucket,
         memory: NetworkMemory::new(budget, config.queued_bytes_max),
         mirror: Arc::default(),

@@ -3,7 +3,6 @@
 
 use super::{Client, Server};
 use crate::runtime::clock;
-use std::cell::RefCell;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, Instant};
@@ -35,27 +34,14 @@ pub struct TlsMetrics {
     pub failed: u64,
 }
 
-thread_local! {
-    /// The listeners whose metrics this thread reports.
-    static LISTENERS: RefCell<Option<Listeners>> = const { RefCell::new(None) };
-}
-
-/// Makes this thread report the metrics of these listeners.
-pub fn register_listeners(listeners: Listeners) {
-    LISTENERS.set(Some(listeners));
-}
-
-/// The TLS metrics of the listeners that are registered on this thread.
-pub fn certificates() -> Vec<TlsMetrics> {
+pub fn certificates(listeners: &Listeners) -> Vec<TlsMetrics> {
     let metrics = |named: &TlsListener| TlsMetrics {
         listener: named.listener.clone(),
         ends: named.server.loaded.now().ends,
         made: named.server.made.load(Relaxed),
         failed: named.server.failed.load(Relaxed),
     };
-    LISTENERS
-        .with_borrow(|registered| registered.as_ref().map(|listeners| listeners().iter().map(metrics).collect()))
-        .unwrap_or_default()
+    listeners().iter().map(metrics).collect()
 }
 
 /// Polls the stores until the process exits.
@@ -68,7 +54,7 @@ pub async fn keep(listeners: Listeners, clients: impl Fn() -> Vec<Arc<Client>>) 
         logged = log_warnings(&listeners(), &logged);
         if reminded.is_none_or(|at: Instant| at.elapsed() >= REMINDER) {
             reminded = Some(Instant::now());
-            remind(&listeners());
+            expiry_warnings(&listeners).iter().for_each(|line| tracing::warn!("{line}"));
         }
         tokio::time::sleep(INTERVAL).await;
         let (listeners, clients) = (listeners(), clients());
@@ -119,19 +105,10 @@ fn reload(listeners: &[TlsListener], clients: &[Arc<Client>]) -> bool {
     has_changed
 }
 
-/// A warning for each certificate of this thread's listeners that expires soon or has expired.
-pub fn expiry_warnings() -> Vec<String> {
+/// A warning for each certificate that expires soon or has expired.
+pub fn expiry_warnings(listeners: &Listeners) -> Vec<String> {
     let now = clock::wall().0 / 1000;
-    certificates().iter().filter_map(|metrics| reminder(&metrics.listener, metrics.ends, now)).collect()
-}
-
-fn remind(listeners: &[TlsListener]) {
-    let now = clock::wall().0 / 1000;
-    for TlsListener { listener, server } in listeners {
-        if let Some(line) = reminder(listener, server.loaded.now().ends, now) {
-            tracing::warn!("{line}");
-        }
-    }
+    certificates(listeners).iter().filter_map(|metrics| reminder(&metrics.listener, metrics.ends, now)).collect()
 }
 
 /// The warning for a certificate that expires soon or has expired.

@@ -35,6 +35,11 @@ impl Broker {
 
     /// Starts node 1, or a node that joins another broker.
     fn with(authority: Authority, set: &[&str], joined: Option<(i32, &Broker)>) -> Broker {
+        let server = Server::start(Broker::config(&authority, set, joined));
+        Broker { server: Some(server.expect("nothing is in the way")), authority }
+    }
+
+    fn config(authority: &Authority, set: &[&str], joined: Option<(i32, &Broker)>) -> Config {
         let listener = [
             "listeners=SSL://127.0.0.1:0".to_owned(),
             "security.inter.broker.protocol=SSL".to_owned(),
@@ -49,8 +54,7 @@ impl Broker {
             set: listener.into_iter().chain(set.iter().map(|set| (*set).to_owned())).collect(),
             ..Options::default()
         };
-        let config = Config::read(&options, &[]).expect("the settings of the test are valid");
-        Broker { server: Some(Server::start(config).expect("nothing is in the way")), authority }
+        Config::read(&options, &[]).expect("the settings of the test are valid")
     }
 
     fn server(&self) -> &Server {
@@ -248,6 +252,23 @@ fn a_replaced_certificate_is_reloaded_without_a_restart() {
         assert!(refused.to_string().contains("not signed by a trusted CA"), "{refused}");
         assert!(started.elapsed() < TIMEOUT_MAX, "the new one is shown in time");
     }
+}
+
+#[test]
+fn the_consoles_view_of_the_node_has_an_expired_certificate() {
+    let authority = Authority::new();
+    authority.issue("broker", &Kind { has_expired: true, ..Kind::default() });
+    let (sender, views) = std::sync::mpsc::channel();
+    let extension = Box::new(move |_: &[_], view| {
+        sender.send(view).expect("the test waits");
+        Default::default()
+    });
+    let server = Server::start_with(Broker::config(&authority, &[], None), Some(extension));
+    let _broker = Broker { server: Some(server.expect("nothing is in the way")), authority };
+    let view = views.recv_timeout(TIMEOUT_MAX).expect("the routes are built");
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build().expect("a runtime");
+    let issues = runtime.block_on(view.health_issues());
+    assert!(issues.iter().any(|issue| issue.kind == "certificate"), "{issues:?}");
 }
 
 #[test]
