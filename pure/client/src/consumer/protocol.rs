@@ -75,3 +75,18 @@ pub fn decode_assignment(bytes: &Bytes) -> Option<BTreeSet<TopicPartition>> {
     let topics = assignment.assigned_partitions.iter().map(|topic| (&topic.topic, &topic.partitions));
     Some(topic_partitions(topics).collect())
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use types::PartitionIndex;
+
+    #[test]
+    fn the_partitions_of_a_decoded_assignment_share_their_topic_name() {
+        let topic = Text::from("t".repeat(30_000));
+        let encoded = encode_assignment(&[0, 1].map(|it| (topic.clone(), PartitionIndex(it))), false);
+        let decoded = Vec::from_iter(decode_assignment(&encoded).expect("it is valid"));
+        let [(first, _), (second, _)] = &decoded[..] else { panic!("it has two partitions") };
+        assert_eq!((first, first.as_ptr()), (&topic, second.as_ptr()));
+    }
+}

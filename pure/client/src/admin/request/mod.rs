@@ -78,7 +78,9 @@ pub(crate) fn to_topic_partition(topic: &Text, partition: i32) -> TopicPartition
 pub(crate) fn topic_partitions<'a>(
     topics: impl Iterator<Item = (&'a Text, &'a Vec<i32>)>,
 ) -> impl Iterator<Item = TopicPartition> {
-    topics.flat_map(|(topic, indexes)| indexes.iter().map(|index| to_topic_partition(topic, *index)))
+    // One copy of each name: another group member may send a long one with many indexes.
+    let topics = topics.map(|(topic, indexes)| (topic.detached(), indexes));
+    topics.flat_map(|(topic, indexes)| indexes.iter().map(move |index| (topic.clone(), PartitionIndex(*index))))
 }
 
 /// A Kafka error code with an optional message.
