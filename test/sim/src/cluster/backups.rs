@@ -8,7 +8,7 @@ use crate::ledger::SharedLedger;
 use crate::mix::Part;
 use crate::scenario::Sim;
 use crate::tiered::entries;
-use broker::remote::{Manifest, MemoryBucket, PartitionKeys, View, offline};
+use broker::remote::{Manifest, MemoryBucket, ObjectId, PartitionKeys, View, offline};
 use broker::restore::{Depth, Mode, Options, PartitionReport, Restore, Selection};
 use log::MemoryDisk;
 use std::collections::BTreeSet;
@@ -156,8 +156,13 @@ impl Cluster {
         let needs_operator = |report: &PartitionReport| {
             let key = (report.topic.clone(), report.partition.partition);
             let is_damaged = |manifest: &String| report.damage.iter().any(|it| it.reason.contains(manifest));
-            manifest.as_ref().is_some_and(is_damaged)
-                && self.scenario.oracle.borrow().led_by.get(&key).map(|it| it.1) != leaders.get(&key).map(|it| it.1)
+            let Some(manifest) = manifest.as_ref().filter(|it| is_damaged(it)) else { return false };
+            let id = manifest.rsplit(['/', '.']).nth(1).and_then(|id| id.parse::<ObjectId>().ok());
+            let (oracle, epoch) = (self.scenario.oracle.borrow(), id.expect("it is a manifest").term.leader_epoch);
+            // The leader may have changed just before the damage, and not have read that manifest yet.
+            let (writer, leader) =
+                (oracle.leader(report.partition.topic, key.1, epoch), oracle.led_by.get(&key).map(|it| it.1));
+            leader != leaders.get(&key).map(|it| it.1) || writer.is_some() && leader != writer
         };
         self.await_backup(world, ledger, needs_operator);
         if let Some((bucket, manifest)) = bucket(world).zip(manifest.as_ref())
