@@ -228,7 +228,6 @@ impl<D: Disk> Partition<D> {
             log.evict_all_chunks();
             self.reader.abandon_requests();
             if self.writer.is_none() {
-                types::mark!("follower-forgets-rewound-manifest");
                 self.reader.loader.forget();
             }
         }
