@@ -3,19 +3,18 @@
 use crate::context::Context;
 use crate::interface::diagnostics::Diagnostics;
 use crate::interface::operation::{Outcome, ReplyTo};
-use crate::interface::rpc::{Address, Rpc, RpcChannel, RpcError, software_request};
+use crate::interface::rpc::{Address, Rpc, RpcChannel, RpcError};
 use crate::interface::{Output, Ticket};
 use crate::shard::{Shard, shareable_settings};
 use bytes::Bytes;
 use std::collections::{BTreeMap, BTreeSet};
 use std::task::Poll::{self, Pending, Ready};
 use types::{ErrorCode, NodeId};
-use wire::{ApiKey, DescribeDiagnosticsRequest, DescribeDiagnosticsResponse, own_apis};
+use wire::{DescribeDiagnosticsRequest, DescribeDiagnosticsResponse};
 
 /// Each may hold the text of all metrics.
 const DIAGNOSES_MAX: usize = 2;
 const MIRROR_QUERIES_MAX: usize = 64;
-const PROBE_TIMEOUT_MS: u64 = 3_000;
 const TIMEOUT_MS: u64 = 15_000;
 
 /// The requests that wait for the shell or for another node.
@@ -50,7 +49,7 @@ impl Shard {
         if node == self.context.node.id {
             self.context.out.push(Output::Diagnose { ticket });
         } else if let Some(Some(address)) = self.membership.vltava_peers(&self.context).remove(&node) {
-            self.probe_for_diagnostics(ticket, address);
+            self.relay_diagnostics(ticket, &address);
         } else {
             let message = format!("node {node} is neither an unfenced Vltava broker nor a Vltava voter");
             return Ready(Outcome::refused(ErrorCode::BROKER_NOT_AVAILABLE, message));
@@ -76,20 +75,6 @@ impl Shard {
             ..Default::default()
         };
         self.end_diagnosis(ticket, Outcome::Diagnosed(Box::new(response)));
-    }
-
-    /// An older node would close the connection at the request itself, and log it as an error.
-    fn probe_for_diagnostics(&mut self, ticket: Ticket, address: Address) {
-        let (to, request) = (&address.clone(), &software_request(own_apis::request()));
-        let rpc = Rpc::probe(to, RpcChannel::Diagnostics, request, PROBE_TIMEOUT_MS);
-        self.send_rpc(&rpc, move |shard, result| match result {
-            Ok(it) if own_apis::read(&it.unknown_tagged_fields).any(|(key, _)| key == ApiKey::DescribeDiagnostics) => {
-                shard.relay_diagnostics(ticket, &address);
-            }
-            Ok(_) => shard
-                .end_diagnosis(ticket, Outcome::refused(ErrorCode::UNSUPPORTED_VERSION, "it runs an older release")),
-            Err(error) => shard.end_diagnosis(ticket, unreachable(&error)),
-        });
     }
 
     fn relay_diagnostics(&mut self, ticket: Ticket, to: &Address) {
