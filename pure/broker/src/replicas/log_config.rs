@@ -36,7 +36,8 @@ impl Configs {
     }
 }
 
-/// Converts a topic's configuration to the log's.
+/// Converts a topic's configuration to the log's. A new setting is read here with `Settings::of_topic`, and needs no field in
+/// `TopicConfig`.
 fn log_config(context: &Context, name: &Text, has_bucket: bool) -> log::Config {
     let (live, overrides) = (&context.settings, context.image.topic_overrides(name));
     let topic = &TopicConfig::effective(&live.values, overrides);

@@ -148,6 +148,8 @@ macro_rules! topic_config {
 
 topic_config! {
     /// The values that a topic's logs enforce, in milliseconds and bytes; `i64::MAX` is never, -1 is no limit.
+    ///
+    /// A new setting needs a field only if the controller validates it against others. Otherwise use [`Settings::of_topic`].
     #[derive(Clone, Copy, Debug, PartialEq)]
     pub struct TopicConfig {
         pub cleanup_policy: CleanupPolicy = cleanup_policy(),
