@@ -18,6 +18,7 @@ const PARTITION_BYTES: usize = 2048;
 const RANGE_BYTES: usize = 160;
 const MEMBER_BYTES: usize = 192;
 
+#[derive(Default)]
 pub(super) struct Hosted {
     pub key: Key,
     pub leader_epoch: LeaderEpoch,
@@ -52,25 +53,7 @@ struct Reader {
 
 impl Hosted {
     pub fn new(key: Key, leader_epoch: LeaderEpoch, delay_ms: u32) -> Hosted {
-        Hosted {
-            key,
-            leader_epoch,
-            state: None,
-            earlier: None,
-            delay: Delay::new(delay_ms),
-            storage: Storage::default(),
-            dead_letters: DeadLetters::default(),
-            cache: PageCache::default(),
-            members: BTreeMap::new(),
-            next_idle_check: None,
-            waiters: BTreeSet::new(),
-            has_load_waiters: false,
-            turn: None,
-            exhausted: None,
-            is_watching: false,
-            timer: None,
-            counted_bytes: 0,
-        }
+        Hosted { key, leader_epoch, delay: Delay::new(delay_ms), ..Hosted::default() }
     }
 
     pub fn join(

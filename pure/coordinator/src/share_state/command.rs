@@ -9,7 +9,7 @@ pub const UNINITIALIZED_OFFSET: Offset = Offset(-1);
 pub const UNKNOWN_COUNT: i32 = -1;
 
 /// Identifies a share partition: a topic partition as one share group sees it.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Key {
     pub group: Text,
     pub partition: TopicPartition,

@@ -461,7 +461,7 @@ pub(crate) fn check_share_options(options: &ShareConsumerOptions) -> Result<(), 
 }
 
 /// The parsed values of all options.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 struct Settings {
     cluster: Options,
     producer: ProducerOptions,
@@ -487,23 +487,8 @@ impl Settings {
         // As in Kafka, a consumer may auto-create topics by default. The typed options default to false.
         let mut consumer = ConsumerOptions::default();
         consumer.cluster.allow_auto_create_topics = true;
-        Settings {
-            cluster: Options::default(),
-            producer: ProducerOptions::default(),
-            consumer,
-            group: GroupOptions::default(),
-            dialer: Dialer::default(),
-            security: Security::default(),
-            levels: [Codec::Gzip, Codec::Lz4, Codec::Zstd].map(Codec::default_level),
-            is_rack_aware: false,
-            auto_commits: true,
-            auto_commit_ms: 5000,
-            stores_offsets_manually: false,
-            reports_partition_ends: false,
-            acknowledgement_mode: AcknowledgementMode::default(),
-            acquire_mode: AcquireMode::default(),
-            given: BTreeSet::new(),
-        }
+        let levels = [Codec::Gzip, Codec::Lz4, Codec::Zstd].map(Codec::default_level);
+        Settings { consumer, levels, auto_commits: true, auto_commit_ms: 5000, ..Settings::default() }
     }
 
     /// Parses the options of one type of client.
