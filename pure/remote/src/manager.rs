@@ -159,9 +159,11 @@ impl<D: Disk> Manager<D> {
     }
 
     /// Until the topic is promoted, an elected replica removes those records from the manifest, instead of adopting them.
-    pub fn set_rewind(&mut self, now: Now, partition: TopicPartition, rewind: Rewind, is_mirror: bool) {
-        let state = self.open(now, partition).0;
-        (state.rewind, state.is_mirror) = (Some(rewind), is_mirror);
+    pub fn set_rewind(&mut self, now: Now, partition: TopicPartition, rewind: Option<Rewind>, is_mirror: bool) {
+        if rewind.is_some() || self.partitions.contains_key(&partition) {
+            let state = self.open(now, partition).0;
+            (state.rewind, state.is_mirror) = (rewind, is_mirror);
+        }
     }
 
     /// Makes `take_due` return the partition at once.

@@ -702,7 +702,7 @@ mod tests {
         let rewind = Rewind { epoch: LeaderEpoch(3), end: Offset(2), cut: Offset(5) };
         node.log.set_unclean_epoch(rewind.epoch);
         node.log.discard(node.now, Span::From(rewind.cut), Reason::Diverged).unwrap();
-        node.manager.set_rewind(node.now, partition, rewind, true);
+        node.manager.set_rewind(node.now, partition, Some(rewind), true);
         assert!(node.elect());
         let (keys, mut committed) = (PartitionKeys::new("cluster", partition), Vec::new());
         let manifest = View::read(bucket, &keys).unwrap().manifest;
@@ -733,7 +733,7 @@ mod tests {
         let role = Role::Follower { epoch, is_in_sync: true };
         follower.manager.restart_follower(follower.now, partition, &follower.log, epoch, Offset(0)..Offset(3));
         let mut can_read = |rewind: Option<Rewind>| {
-            rewind.into_iter().for_each(|it| follower.manager.set_rewind(follower.now, partition, it, true));
+            rewind.into_iter().for_each(|it| follower.manager.set_rewind(follower.now, partition, Some(it), true));
             (0..5).any(|_| {
                 follower.run(role);
                 follower.manager.read(follower.now, partition, &follower.log, Offset(2)).is_ok()

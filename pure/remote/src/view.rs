@@ -232,6 +232,8 @@ pub(crate) struct Loader {
     /// The running load began before the last `invalidate`.
     is_outdated: bool,
     is_fresh: bool,
+    /// The next view is likely the same again.
+    has_forgotten: bool,
     backoff: Backoff,
 }
 
@@ -244,7 +246,7 @@ impl Loader {
 
     /// The next lookup loads the view again.
     pub fn forget(&mut self) {
-        (self.view, self.is_fresh) = (None, false);
+        (self.view, self.is_fresh, self.has_forgotten) = (None, false, true);
     }
 
     pub fn fresh<D: Disk>(&mut self, context: &mut Context<'_, D>) -> Option<View> {
@@ -288,7 +290,7 @@ impl Loader {
         match loaded {
             Ok(view) => {
                 context.resolve(ProblemKind::Manifest);
-                if self.view.as_ref().is_none_or(|known| known.id != view.id) {
+                if self.view.as_ref().map_or(!self.has_forgotten, |known| known.id != view.id) {
                     self.backoff = Backoff::default();
                 }
                 if self.damage.take().is_some() {

@@ -33,13 +33,26 @@ impl Rewriter<'_> {
             (None, Some(next)) => self.source.index(next)?.map(|index| index.aborted),
             (own, _) => own.as_ref().map(|index| index.aborted.clone()),
         };
-        let mut aborted = [&self.previous.aborted[..], later.as_deref().unwrap_or_default()].concat();
-        aborted.iter_mut().for_each(|range| range.producer_id = (self.producer_id)(range.producer_id));
+        let lists = [&self.previous.aborted[..], later.as_deref().unwrap_or_default()];
+        let renamed =
+            |range: &AbortedRange| AbortedRange { producer_id: (self.producer_id)(range.producer_id), ..*range };
+        let [earlier, own] = lists.map(|list| Vec::from_iter(list.iter().map(renamed)));
+        // An earlier index may not know where its transactions end, so it says nothing about their producers' next ones.
+        let aborted = |builder: &Builder<'_>| {
+            let is_open = |it: &&AbortedRange| {
+                builder.producers.open().any(|(id, first, _)| id == it.producer_id && first < offsets.start)
+            };
+            Vec::from_iter(earlier.iter().filter(is_open).chain(&own).copied())
+        };
         let mut builder = Builder::new(self.target, self.id.advance(), offsets.start, &self.previous.producers);
         let time = opened.segment.max_timestamp;
         // Without its own index, the outcome of a transaction whose marker is lost is known only if it began before.
         let known_below = if opened.index.is_some() { offsets.end } else { offsets.start };
-        self.bridge(&mut builder, opened.segment.base, (&aborted, known_below), time)?;
+        let bridge = |builder: &mut Builder<'_>, end| {
+            let aborted = aborted(builder);
+            self.bridge(builder, end, (&aborted, known_below), time)
+        };
+        bridge(&mut builder, opened.segment.base)?;
         opened.items(self.source, offsets.end, &mut |item| match item {
             Item::Batch(header, _) if header.next_offset() <= offsets.start => Ok(()),
             Item::Batch(header, _)
@@ -61,15 +74,9 @@ impl Rewriter<'_> {
                 )
             }
             Item::Batch(_, batch) => self.push(&mut builder, batch),
-            Item::Hole(end) => self.bridge(&mut builder, end, (&aborted, known_below), time),
+            Item::Hole(end) => bridge(&mut builder, end),
         })?;
-        // An earlier index may not know where its transactions end, so it says nothing about their producers' next ones.
-        let is_open = |it: &AbortedRange| {
-            builder.producers.open().any(|(id, first, _)| id == it.producer_id && first < offsets.start)
-        };
-        let own = aborted.split_off(self.previous.aborted.len());
-        aborted.retain(is_open);
-        aborted.extend(own);
+        let mut aborted = aborted(&builder);
         for (producer_id, first_offset, _) in builder.producers.open() {
             let is_unknown = later.is_none() && first_offset >= known_below;
             let open = AbortedRange { producer_id, first_offset, last_offset: offsets.end };

@@ -51,7 +51,7 @@
 use super::{Supervisor, reversal, title};
 use crate::copier::batches::is_same_batch;
 use crate::groups::{self, Group, Position, Positions};
-use crate::peer::{EARLIEST, Route, Topology, records_of};
+use crate::peer::{EARLIEST, Peer, Route, Topology, records_of};
 use crate::requests::{Action, Query};
 use crate::status::{DivergedPartition, DivergedTopic, LogOffsets, PromotedTopic};
 use crate::{Name, Result, Spec};
@@ -60,7 +60,7 @@ use futures_util::FutureExt;
 use metadata::config::Overrides;
 use metadata::mirror::Cut;
 use metadata::remote_storage::is_tiered;
-use record::Batches;
+use record::{Batches, Header};
 use std::collections::{BTreeMap, BTreeSet};
 use types::{LeaderEpoch, Offset, PartitionIndex, Text, TopicId};
 
@@ -117,12 +117,10 @@ impl Supervisor {
                 || is_tiered(configs)
                     && (1..=cut).contains(&start)
                     && cut < end
-                    && self.splits_batch((name, *route), start).await?;
-            // After an election, the source may have more of the copy than it has recorded, and with it a commit marker.
-            is_longer = is_longer
-                || is_tiered(configs)
-                    && first < cut
-                    && self.pass_equal(name, [*route, topology.route(name)?], cut).await? > cut;
+                    && first_batch(&self.local, (name, *route), start).await?.base_offset.0 < start;
+            if is_tiered(configs) && first < cut {
+                is_longer |= self.has_copied_more(name, [*route, topology.route(name)?], cut).await?;
+            }
             partitions.push(DivergedPartition { partition: name.1.0, start, first, cut, end, copied });
         }
         let outage_ms = copy.complete_at_ms.map_or(i64::MAX, |at| self.host.now().wall.0 - at);
@@ -149,12 +147,13 @@ impl Supervisor {
         Ok(DivergedTopic { name: topic.to_string(), id: id.to_string(), partitions, copied_again })
     }
 
-    async fn splits_batch(&self, (name, route): (&Name, Route), offset: i64) -> Result<bool> {
-        let data = self.local.fetch((name, route), Offset(offset), 1).await?;
-        let first = Batches::new(records_of(&data)).map_while(std::result::Result::ok).next();
-        let (header, _) =
-            first.ok_or(format!("{} has returned no records at offset {offset}: try again", title(name)))?;
-        Ok(header.base_offset.0 < offset)
+    /// After an election, the source may have more of the copy than it has recorded, and with it a commit marker.
+    async fn has_copied_more(&self, name: &Name, [here, source]: [Route; 2], cut: i64) -> Result<bool> {
+        match first_batch(&self.source, (name, source), cut).await {
+            // The link aborts the transactions whose markers the source has deleted.
+            Err(error) if error.code == types::ErrorCode::OFFSET_OUT_OF_RANGE => Ok(false),
+            copied => Ok(is_same_batch(&copied?, &first_batch(&self.local, (name, here), cut).await?)),
+        }
     }
 
     /// Up to where in `offsets` both sides are shown to be equal. This cluster may have lost copied records in a power loss, and
@@ -280,6 +279,15 @@ impl Supervisor {
         }
         groups::each(all.into_values().map(|group| rewind(group).boxed_local())).await.map(drop)
     }
+}
+
+/// The header that a copy of the batch at `offset` has. An empty response proves nothing, because a download may be slow.
+async fn first_batch(peer: &Peer, (name, route): (&Name, Route), offset: i64) -> Result<Header> {
+    let data = peer.fetch((name, route), Offset(offset), 1).await?;
+    let first = Batches::new(records_of(&data)).map_while(std::result::Result::ok).next();
+    let (header, batch) =
+        first.ok_or(format!("{} has returned no records at offset {offset}: try again", title(name)))?;
+    Ok(record::copied_header(&header, batch, LeaderEpoch::NONE))
 }
 
 /// Why the records below the cuts cannot be continued.

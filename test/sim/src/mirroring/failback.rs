@@ -59,6 +59,7 @@ fn announce(bucket: &FaultyBucket, plan: &DivergedTopic, originals: &BTreeMap<To
         let end = Offset(if it.cut < it.copied { it.start } else { it.first });
         let partition = types::TopicPartition { topic, partition: PartitionIndex(it.partition) };
         state.rewinds.insert(partition, end);
+        state.reopened.retain(|(other, _)| *other != partition);
         let original = originals.get(&(plan.name.as_str().into(), partition.partition));
         let mut ended = BTreeSet::new();
         for (offset, entry) in original.iter().flat_map(|log| log.all.range(it.first.min(it.cut)..it.cut).rev()) {

@@ -73,11 +73,10 @@ impl Replicas {
         let may_recall = !self.table.is_moving(partition);
         let (Some(remote), Some(replica)) = (&mut self.remote, self.table.replica(partition)) else { return };
         let (now, start) = (context.now, replica.log().map(Log::start_offset));
-        if let Some((epoch, cut)) = context.image.mirror_cut(partition) {
-            let is_mirror = context.image.read_only_mirror(partition.topic).is_some();
-            let rewind = remote::Rewind { epoch, end: cut.stable, cut: cut.offset };
-            remote.manager.set_rewind(now, partition, rewind, is_mirror);
-        }
+        let cut = context.image.mirror_cut(partition);
+        let rewind = cut.map(|(epoch, cut)| remote::Rewind { epoch, end: cut.stable, cut: cut.offset });
+        let is_mirror = rewind.is_some() && context.image.read_only_mirror(partition.topic).is_some();
+        remote.manager.set_rewind(now, partition, rewind, is_mirror);
         let needs = replica
             .with_log(now, |log| remote.manager.drive(now, partition, log, role, may_recall))
             .unwrap_or_default();
