@@ -1,7 +1,7 @@
 //! Examines the bytes of a segment that follow its last valid batch.
 
 use crate::read::timestamps::read_batch;
-use crate::segment::scan::Scan;
+use crate::segment::scan::{Scan, Stop};
 use crate::{DiskFile, Error};
 use record::{HEADER_BYTES, Header};
 use types::Offset;
@@ -40,8 +40,11 @@ pub(crate) fn batch_follows<F: DiskFile>(file: &F, position: u32, length: u32, e
 
 /// Whether a complete batch with a matching checksum starts at `position`, whatever its offsets.
 pub(crate) fn is_batch<F: DiskFile>(file: &F, position: u32, length: u32) -> Result<bool, Error> {
-    let Ok(Some(found)) = Scan::new(file, position, length).next() else { return Ok(false) };
-    Ok(record::crc_matches(&read_batch(file, position, &found.header)?))
+    match Scan::new(file, position, length).next() {
+        Ok(Some(found)) => Ok(record::crc_matches(&read_batch(file, position, &found.header)?)),
+        Ok(None) | Err(Stop::Bad { .. }) => Ok(false),
+        Err(Stop::Disk(error)) => Err(error.into()),
+    }
 }
 
 /// Whether the file holds only zeros from `position` to `length`.
