@@ -124,7 +124,8 @@ async fn migrate(link: &Link, clients: Tasks, promotion: Promotion, own: &Ends) 
     clients.stop(run).await;
     for (name, end) in &ends {
         let log = run.until("end all transactions", async || settled_log(destination, name).await).await;
-        check_new_records(run, &log, own.get(name).copied().unwrap_or(0)..*end);
+        // A failover can end the copy before it has reached what the source had when the link began.
+        check_new_records(run, &log, own.get(name).map_or(0, |own| *own.min(end))..*end);
     }
     finish_applications(run, destination).await;
     ends
