@@ -286,7 +286,7 @@ impl Header {
 
     /// Whether it lacks a record for one of its offsets, as after compaction.
     #[must_use]
-    pub fn is_thinned(&self) -> bool {
+    pub fn lacks_records(&self) -> bool {
         i64::from(self.record_count) != i64::from(self.last_offset_delta) + 1
     }
 

@@ -160,7 +160,7 @@ fn validate_batch(
     known: Option<BatchSummary>,
 ) -> Result<Batch, Rejected> {
     check_crc(bytes)?;
-    if header.record_count == 0 || header.is_thinned() {
+    if header.record_count == 0 || header.lacks_records() {
         let count = header.record_count;
         return Err(invalid(format!(
             "last offset delta {} does not match the record count {count}",

@@ -256,7 +256,7 @@ impl<'a, D: Disk> Loader<'a, D> {
             // After a clean shutdown, a batch is read only if nothing confirms its last offset and its length. If either were too
             // high, the intact batches behind it would seem to be the damaged ones, and be cut off.
             let verifies =
-                self.recovery.trust != Trust::Stopped || found.header.is_thinned() || !scan.confirms(&found)?;
+                self.recovery.trust != Trust::Stopped || found.header.lacks_records() || !scan.confirms(&found)?;
             if let Err(why) = self.check(file, &found, (segment.base, expected), verifies)? {
                 types::mark!(
                     "clean-start-verifies-unconfirmed-batch",
@@ -394,7 +394,11 @@ impl<'a, D: Disk> Loader<'a, D> {
         // A power loss cannot explain the flaw: there was none, or this offset had been synced.
         let is_durable = self.recovery.trust != Trust::PowerLost || end < synced;
         // The previous batch may have a raised base offset. The one at `position` is then intact, although it is below `end`.
-        let is_overlapped = matches!(flaw, Some(Invalid::BadOffsets { .. })) && tail::is_batch(file, position, length)?;
+        let first = tail::header_at(file, position, length)?;
+        let is_overlapped = match (flaw, &first) {
+            (Some(Invalid::BadOffsets { .. }), Some(it)) => record::crc_matches(&read_batch(file, position, it)?),
+            _ => false,
+        };
         let has_batches = is_overlapped || tail::batch_follows(file, position + 1, length, end)?;
         if self.audit.certainty == Certainty::Exact {
             let what = format!("{why}, although the node stopped cleanly");
@@ -403,8 +407,7 @@ impl<'a, D: Disk> Loader<'a, D> {
         // A killed process leaves only an incomplete batch.
         let is_torn = self.recovery.trust == Trust::PowerLost || matches!(flaw, None | Some(Invalid::Truncated { .. }));
         // Without its marker, a transaction would share the outcome of its producer's next one.
-        let is_marker =
-            matches!(Scan::new(file, position, length).next(), Ok(Some(it)) if it.header.attributes.is_control());
+        let is_marker = first.is_some_and(|it| it.attributes.is_control());
         let loses_marker = is_durable
             && self.audit.summary().is_some()
             && !self.audit.accepts_loss()

@@ -38,11 +38,11 @@ pub(crate) fn batch_follows<F: DiskFile>(file: &F, position: u32, length: u32, e
     Ok(false)
 }
 
-/// Whether a complete batch with a matching checksum starts at `position`, whatever its offsets.
-pub(crate) fn is_batch<F: DiskFile>(file: &F, position: u32, length: u32) -> Result<bool, Error> {
+/// The header of a complete batch at `position`, whatever its offsets and checksum.
+pub(crate) fn header_at<F: DiskFile>(file: &F, position: u32, length: u32) -> Result<Option<Header>, Error> {
     match Scan::new(file, position, length).next() {
-        Ok(Some(found)) => Ok(record::crc_matches(&read_batch(file, position, &found.header)?)),
-        Ok(None) | Err(Stop::Bad { .. }) => Ok(false),
+        Ok(found) => Ok(found.map(|it| it.header)),
+        Err(Stop::Bad { .. }) => Ok(None),
         Err(Stop::Disk(error)) => Err(error.into()),
     }
 }

@@ -89,7 +89,7 @@ impl ProducerReplay {
 /// A batch's checksum, unless compaction has rewritten it. Every replica that has the batch intact gets the same value.
 #[must_use]
 pub fn fingerprint(header: &Header) -> Option<u32> {
-    (!header.is_thinned() && header.delete_horizon().is_none()).then_some(header.crc)
+    (!header.lacks_records() && header.delete_horizon().is_none()).then_some(header.crc)
 }
 
 impl<D: Disk> Log<D> {
@@ -138,7 +138,7 @@ impl<F: DiskFile> Export<F> {
             let chunk = self.summarize(position, &buffer, &mut producers, &mut epochs)?;
             for (header, _) in Batches::new(&buffer).map_while(Result::ok) {
                 self.check_unprotected(position, last.as_ref(), &header, &mut stray_epoch)?;
-                has_gaps |= header.base_offset > next || header.is_thinned();
+                has_gaps |= header.base_offset > next || header.lacks_records();
                 if header.attributes.is_control() {
                     newest_marker = newest_marker.max(header.max_timestamp);
                 }

@@ -99,7 +99,7 @@ impl Hole {
             if !fits || !self.is_own(&header, proof, survey) || !record::crc_matches(batch) {
                 return None;
             }
-            is_complete &= header.base_offset <= after.max(survey.start) && !header.is_thinned();
+            is_complete &= header.base_offset <= after.max(survey.start) && !header.lacks_records();
             after = header.next_offset();
         }
         let offer = Offer { offsets: first..after, bytes: records.len(), is_complete, is_whole: salvaged.is_whole };

@@ -524,7 +524,7 @@ impl<D: Disk> Surveyor<'_, D> {
                 (hole.offsets.end, hole.is_at_end, is_after_gap) = (base, false, false);
             }
         }
-        if is_after_gap || header.is_thinned() {
+        if is_after_gap || header.lacks_records() {
             survey.compacted_to = header.next_offset();
         }
         survey.epochs.assign(header.leader_epoch, base);

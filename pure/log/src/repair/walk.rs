@@ -194,7 +194,7 @@ impl<'a, F: DiskFile> Walk<'a, F> {
         let (mut claimed, mut covered_to) = (Claimed::default(), bytes.start as usize);
         for position in bytes.clone() {
             let header = Header::parse_lenient(self.read(position, HEADER_BYTES)).ok();
-            let header = header.filter(|it| it.record_count > 0 && !it.is_thinned());
+            let header = header.filter(|it| it.record_count > 0 && !it.lacks_records());
             if header.is_some() || position as usize == covered_to {
                 claimed.crcs.drain(..claimed.crcs.len().saturating_sub(CRCS_MAX - 1));
                 claimed.crcs.extend(Header::parse_damaged(self.read(position, HEADER_BYTES)).map(|it| it.crc));

@@ -20,14 +20,14 @@ pub(crate) struct Continuation {
     /// The last batch that is from the source, with the source's leader epoch.
     pub last: Option<Header>,
     /// The source has removed records within these offsets.
-    pub is_thinned: bool,
+    pub lacks_records: bool,
     /// This cluster's own producers whose transactions a failback has reopened. The source has the rest of each under the copied id.
     pub reopened: Vec<ProducerId>,
 }
 
 impl Continuation {
     pub fn new(end: Offset, leader_epoch: LeaderEpoch) -> Continuation {
-        Continuation { bytes: Vec::new(), end, leader_epoch, last: None, is_thinned: false, reopened: Vec::new() }
+        Continuation { bytes: Vec::new(), end, leader_epoch, last: None, lacks_records: false, reopened: Vec::new() }
     }
 
     /// Adds a batch whose checksum was verified. Returns false if the gap before it needs another append.
@@ -50,7 +50,7 @@ impl Continuation {
             None => self.bytes.extend_from_slice(&copy.encode()),
         }
         self.bytes.extend_from_slice(&batch[HEADER_BYTES..]);
-        self.is_thinned |= header.is_thinned();
+        self.lacks_records |= header.lacks_records();
         (self.end, self.last) = (header.next_offset(), Some(Header { leader_epoch: header.leader_epoch, ..copy }));
         Ok(true)
     }
@@ -77,7 +77,7 @@ impl Continuation {
                 record_count: 0,
             };
             self.bytes.extend_from_slice(&record::empty_batch(&header));
-            (self.end, self.is_thinned) = (header.next_offset(), true);
+            (self.end, self.lacks_records) = (header.next_offset(), true);
         }
         self.end >= offset
     }
@@ -122,7 +122,7 @@ pub(super) fn intact(records: &[u8], offset: Offset, high_watermark: Offset) -> 
 
 /// Whether two headers from `record::copied_header` can be of the same batch. Either side may have compacted it.
 pub(crate) fn is_same_batch(one: &Header, other: &Header) -> bool {
-    let is_rewritten = |it: &Header| it.is_thinned() || it.attributes.has_delete_horizon();
+    let is_rewritten = |it: &Header| it.lacks_records() || it.attributes.has_delete_horizon();
     let identity =
         |it: &Header| (it.base_offset, it.last_offset_delta, it.producer_id, it.producer_epoch, it.base_sequence);
     identity(one) == identity(other) && (one.crc == other.crc || is_rewritten(one) || is_rewritten(other))

@@ -369,7 +369,7 @@ impl Partition {
         let has_records =
             self.last().is_some() || self.evidence.epoch_end.is_some() || self.first_offset < Some(self.end());
         match self.rules.delete_retention_ms {
-            Some(ms) if next.is_thinned && has_records && self.end() > Offset::ZERO && now.0 - since_ms > ms => {
+            Some(ms) if next.lacks_records && has_records && self.end() > Offset::ZERO && now.0 - since_ms > ms => {
                 Err(Halt::Compacted { delete_retention_ms: ms })
             }
             Some(_) | None => Ok(()),
