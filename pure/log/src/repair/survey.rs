@@ -151,6 +151,12 @@ impl Survey {
         self.has_changed_bytes == Some(false)
     }
 
+    /// Whether a patch has replaced bytes with different ones.
+    #[must_use]
+    pub fn has_changed_bytes(&self) -> bool {
+        self.has_changed_bytes == Some(true)
+    }
+
     /// Whether records are lost at unknown offsets, so that only a new copy is certain to have them.
     #[must_use]
     pub fn has_unlocated_damage(&self) -> bool {

@@ -47,6 +47,14 @@ impl Repair {
         self.stage == Stage::Unrepaired
     }
 
+    /// Whether this repair, after which the log has failed to load, brings the replica closer to being copied from its leader.
+    /// One that has replaced damaged bytes does not while the partition awaits an election, which may be waiting for this log.
+    pub(super) fn counts_as_attempt(&self, awaits_election: bool) -> bool {
+        let is_progress = awaits_election && self.plan.survey.as_ref().is_some_and(Survey::has_changed_bytes);
+        types::mark!("repairs-continue-without-a-leader", is_progress && self.plan.attempts > 0);
+        !self.is_unrepaired() && !is_progress
+    }
+
     /// If a repair has emptied `log`, now or before it was damaged again, tells it which committed records it had.
     pub fn note_rebuild(&self, state: &Partition, log: &mut log::Log) {
         let is_current =

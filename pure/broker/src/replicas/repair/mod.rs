@@ -128,10 +128,13 @@ impl Replicas {
             }
         };
         let relapses = self.repairs.history.get(&partition).filter(|(at, _)| now.ms_since(*at) < RELAPSE_MS);
-        let attempts = earlier
-            .as_ref()
-            .map_or(relapses.map_or(0, |(_, count)| *count), |it| it.plan.attempts + u32::from(!it.is_unrepaired()));
-        let leader_epoch = context.image.partition(partition).map_or(LeaderEpoch::NONE, |state| state.leader_epoch);
+        let state = context.image.partition(partition);
+        let awaits_election = state.is_some_and(|it| it.leader.is_none() && context.image.compares_logs(it));
+        let attempts = match &earlier {
+            Some(it) => it.plan.attempts + u32::from(it.counts_as_attempt(awaits_election)),
+            None => relapses.map_or(0, |(_, count)| *count),
+        };
+        let leader_epoch = state.map_or(LeaderEpoch::NONE, |state| state.leader_epoch);
         let repair = Box::new(Repair {
             plan: Plan::new(origin, now, leader_epoch, attempts),
             is_unservable: earlier.as_ref().is_some_and(|it| it.is_unrepaired()),
