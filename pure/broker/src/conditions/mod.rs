@@ -28,6 +28,12 @@
 //!
 //! The demotion ends when 3 restarts, or when it has caused no delay and has responded to the others' probes for
 //! `vltava.demotion.quiet.ms`. If it is soon demoted again, that period doubles, up to 64 times the setting.
+//!
+//! # A leader that cannot be reached
+//!
+//! A leader whose ports are blocked takes its followers for slow. If `replica.lag.time.max.ms` is no longer than the
+//! timeout, it would remove them from the ISR before its demotion, and leave no replica that could take over. So the
+//! controller does not let it remove the last ones while they report a wait for it that `pending_waits_ms` includes.
 
 mod health;
 mod judgement;
@@ -42,5 +48,18 @@ pub(crate) use reporter::Reporter;
 pub(crate) use sampler::Sampler;
 pub(crate) use supervisor::{Supervisor, has_completed_maintenance};
 
+use crate::context::Context;
+use metadata::condition::Policy;
+use std::ops::Range;
+
 /// The time over which delays add up.
 const WINDOW_MS: u64 = 10_000;
+/// The longest that a pending demotion delays the shrinking of an ISR.
+const SHRINK_DELAY_MS_MAX: u64 = 30_000;
+
+/// The waits for a leader that are long enough to explain a follower's lag, and may yet get that leader demoted. With the
+/// default settings there are none, because a demotion comes long before any follower leaves the ISR.
+fn pending_waits_ms(context: &Context, policy: &Policy) -> Range<u64> {
+    let lag_max_ms = context.settings.unsigned(setting!("replica.lag.time.max.ms"));
+    lag_max_ms / 4..policy.timeout_ms.saturating_mul(2).min(lag_max_ms.saturating_add(SHRINK_DELAY_MS_MAX))
+}

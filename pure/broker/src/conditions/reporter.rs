@@ -2,7 +2,7 @@
 //!
 //! The window is kept here and not on the controller, so that a new controller can act on its first reports.
 
-use super::WINDOW_MS;
+use super::{WINDOW_MS, pending_waits_ms};
 use crate::context::Context;
 use crate::interface::TICK_MS;
 use crate::interface::condition::{Awaited, ConditionReport, Delay, Findings};
@@ -53,9 +53,12 @@ impl Reporter {
         // A wait counts in full from two thirds of the timeout.
         let full_ms = (policy.timeout_ms * 2 / 3).max(1);
         let counted_ms_min = if policy.demotes_slow { full_ms / 10 } else { policy.timeout_ms };
-        for (node, on, wait_ms) in findings.waits.into_iter().filter(|(.., wait_ms)| *wait_ms >= counted_ms_min) {
-            let delayed_ms = TICK_MS * wait_ms.min(full_ms) / full_ms;
-            self.add(context, node, tick_of(now), Sample { wait_ms, delayed_ms, is_disk: on == Awaited::Disk });
+        for (node, on, wait_ms) in findings.waits {
+            let delayed_ms = (wait_ms >= counted_ms_min).then(|| TICK_MS * wait_ms.min(full_ms) / full_ms);
+            if delayed_ms.is_some() || on == Awaited::Leader && pending_waits_ms(context, policy).contains(&wait_ms) {
+                let sample = Sample { wait_ms, delayed_ms: delayed_ms.unwrap_or(0), is_disk: on == Awaited::Disk };
+                self.add(context, node, tick_of(now), sample);
+            }
         }
         let mut left_ms = if findings.paused_ms >= counted_ms_min { findings.paused_ms.min(PAUSE_MS_MAX) } else { 0 };
         for tick in (0..=tick_of(now)).rev() {

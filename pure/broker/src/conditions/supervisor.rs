@@ -2,8 +2,9 @@
 //!
 //! Nothing here outlives a controller epoch. A new controller starts every quiet period again.
 
-use super::WINDOW_MS;
 use super::judgement::{Observation, Severity, Suspect, minority, suspects};
+use super::{WINDOW_MS, pending_waits_ms};
+use crate::context::Context;
 use crate::context::Pauses;
 use crate::interface::condition::{ConditionReport, Delay};
 use metadata::condition::{Cause, Demotion, Fitness, Maintenance, Policy};
@@ -171,6 +172,15 @@ impl Supervisor {
     pub fn stalled(&self, image: &Image, now: Instant, policy: &Policy) -> BTreeSet<NodeId> {
         let stalled = self.observations(image, now).into_iter().filter(|it| it.delay.wait_ms >= policy.timeout_ms);
         stalled.filter(|it| !image.lags(it.observer)).map(|it| it.delay.node).collect()
+    }
+
+    /// Each broker whose wait for another may yet get that one demoted, with the other.
+    pub fn pending_waits(&self, context: &Context, image: &Image, policy: &Policy) -> Vec<(NodeId, NodeId)> {
+        let pending_ms = pending_waits_ms(context, policy);
+        let observations = self.observations(image, context.now.at).into_iter();
+        let pending = observations.filter(|it| policy.is_enabled && pending_ms.contains(&it.delay.wait_ms));
+        let pairs = pending.map(|it| (it.observer, it.delay.node));
+        pairs.filter(|(observer, node)| observer != node && !image.lags(*observer) && !image.lags(*node)).collect()
     }
 
     /// Only those among running brokers. A wait for one counts from its return, because it may have begun with its previous run.

@@ -190,9 +190,11 @@ impl Shard {
             return;
         };
         supervisor.skip_pauses(self.context.now.at, &self.context.pauses);
+        let waiting = supervisor.pending_waits(&self.context, image, &policy);
         for (broker, demotion) in supervisor.changes(image, self.context.now.at, &policy) {
             self.change_demotion(broker, demotion);
         }
+        self.membership.set_waiting_followers(waiting);
         self.end_completed_maintenance();
         match self.context.image.condition(self.context.node.id) {
             // The other nodes reach the controller through its data shards.

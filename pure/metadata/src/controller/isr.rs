@@ -10,12 +10,12 @@ use crate::image::{Broker, Image, Partition};
 use std::collections::BTreeSet;
 use types::{ErrorCode, NodeId};
 
+/// `waiting` is explained at [`super::Controller::set_waiting_followers`].
 pub(super) fn alter(
-    image: &Image,
-    settings: &Settings,
-    leader: NodeId,
-    epoch: i64,
+    (image, settings): (&Image, &Settings),
+    (leader, epoch): (NodeId, i64),
     changes: &[IsrChange],
+    waiting: &[(NodeId, NodeId)],
 ) -> Result<(Vec<Record>, AlteredIsrs), Refused> {
     registered(image, leader, epoch)?;
     let mut records = Vec::new();
@@ -23,7 +23,7 @@ pub(super) fn alter(
     let mut seen = BTreeSet::new();
     for request in changes {
         let result = if seen.insert(request.partition) {
-            alter_one(image, settings, leader, request)
+            alter_one((image, settings), leader, request, waiting)
         } else {
             Err(ErrorCode::INVALID_REQUEST)
         };
@@ -38,14 +38,19 @@ pub(super) fn alter(
 }
 
 fn alter_one(
-    image: &Image,
-    settings: &Settings,
+    (image, settings): (&Image, &Settings),
     leader: NodeId,
     request: &IsrChange,
+    waiting: &[(NodeId, NodeId)],
 ) -> Result<(Option<Record>, PartitionState), ErrorCode> {
     let topic = image.topic(request.partition.topic).ok_or(ErrorCode::UNKNOWN_TOPIC_ID)?;
     let partition = topic.partition(request.partition.partition).ok_or(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION)?;
     check(image, leader, partition, request)?;
+    let stays_alone = request.isr.iter().all(|(node, _)| *node == leader);
+    if stays_alone && partition.isr.iter().any(|member| waiting.contains(&(*member, leader))) {
+        types::mark!("unreachable-leader-keeps-followers");
+        return Err(ErrorCode::OPERATION_NOT_ATTEMPTED);
+    }
     let rules = Rules::new(image, settings);
     // A leader that stops as well must not become the only eligible replica.
     let is_confirmation = request.isr.len() == 1 && !partition.eligible_leader_replicas.is_empty();

@@ -81,6 +81,7 @@ pub struct Controller {
     voters: Vec<NodeId>,
     reports: LogReports,
     expects_older_copy: bool,
+    waiting_followers: Vec<(NodeId, NodeId)>,
 }
 
 impl Controller {
@@ -98,6 +99,7 @@ impl Controller {
             voters: Vec::new(),
             reports: LogReports::default(),
             expects_older_copy: false,
+            waiting_followers: Vec::new(),
         }
     }
 
@@ -115,6 +117,12 @@ impl Controller {
     /// The next `RegisterBroker` is from a broker that runs on an older copy of its directories.
     pub fn expect_older_copy(&mut self) {
         self.expects_older_copy = true;
+    }
+
+    /// Sets the followers that lag because their leader does not respond, each as `(follower, leader)`. That leader cannot
+    /// remove them from an ISR if it would remain alone, because then nobody could take over from it.
+    pub fn set_waiting_followers(&mut self, waiting: Vec<(NodeId, NodeId)>) {
+        self.waiting_followers = waiting;
     }
 
     fn oldest_kafka(&self) -> Option<KafkaRelease> {
@@ -221,7 +229,8 @@ impl Controller {
                 split(records.map(|records| (records, ())), Reply::UnregisterController)
             }
             Command::AlterPartition { broker, epoch, partitions } => {
-                split(isr::alter(image, settings, *broker, *epoch, partitions), Reply::AlterPartition)
+                let altered = isr::alter((image, settings), (*broker, *epoch), partitions, &self.waiting_followers);
+                split(altered, Reply::AlterPartition)
             }
             Command::ElectLeaders { kind, partitions } => {
                 let elected = elections::elect((image, settings), &self.reports, *kind, partitions.as_deref());

@@ -6,6 +6,7 @@ use crate::membership::Membership;
 use log::Disk;
 use metadata::condition::Condition;
 use metadata::{Broker, Image, upgrade};
+use types::NodeId;
 
 /// The time between two handovers of one node. It may be elected again, and must not keep the cluster without a controller.
 const INTERVAL_MS: u64 = 5_000;
@@ -18,6 +19,13 @@ impl Membership {
     /// The active controller's image, which includes its uncommitted decisions.
     pub(crate) fn controller_image(&self) -> Option<&Image> {
         Some(self.active()?.machine.image())
+    }
+
+    /// See [`metadata::controller::Controller::set_waiting_followers`].
+    pub(crate) fn set_waiting_followers(&mut self, waiting: Vec<(NodeId, NodeId)>) {
+        if let Some(active) = self.controller_host.as_mut().and_then(|host| host.active.as_mut()) {
+            active.machine.set_waiting_followers(waiting);
+        }
     }
 
     /// Resigns if a sound node can take over, and returns whether it did. Call `drive_quorum` afterwards.

@@ -486,6 +486,24 @@ fn a_failed_directory_takes_its_replicas_down() {
 }
 
 #[test]
+fn a_leader_cannot_remove_its_last_follower_while_that_waits_for_it() {
+    let mut scenario = Scenario::of(3);
+    scenario.play("create t 1,2,3");
+    let mut shrink = |isr: &[i32], waiting: &[(i32, i32)]| {
+        scenario
+            .cluster
+            .controller
+            .set_waiting_followers(waiting.iter().map(|(a, b)| (NodeId(*a), NodeId(*b))).collect());
+        let (leader, change) = scenario.proposal("t-0", isr);
+        scenario.alter_isr(leader, change)
+    };
+    assert_eq!(shrink(&[1], &[(2, 1), (3, 1)]), "OPERATION_NOT_ATTEMPTED");
+    assert_eq!(shrink(&[1, 2], &[(2, 1), (3, 1)]), "ok");
+    assert_eq!(shrink(&[1], &[(2, 1)]), "OPERATION_NOT_ATTEMPTED");
+    assert_eq!(shrink(&[1], &[(3, 1), (2, 3), (1, 2)]), "ok");
+}
+
+#[test]
 fn alter_partition_is_validated() {
     let mut scenario = Scenario::of(4);
     scenario.play("create t 1,2,3; fence 3");
