@@ -6,6 +6,8 @@
 
 /// Longest topic name (Kafka's own bound).
 pub const TOPIC_NAME_BYTES_MAX: usize = 249;
+/// The longest string in a request, a response or a metadata record, where its length has 16 bits.
+pub const STRING_BYTES_MAX: usize = 32_767;
 /// The maximum number of pending requests per connection. The shell stops reading at this limit.
 pub const REQUESTS_PER_CONNECTION_MAX: usize = 64;
 /// The maximum size of a connection's unsent responses. Beyond it, nothing more is read from the connection.

@@ -100,7 +100,7 @@ fn respond(shard: &mut Shard, request: &Request, reply: Result<HeartbeatReply, F
 
 /// Messages quote several ids, and Java clients reject a string longer than 32,767 bytes.
 pub(super) fn error_text(mut message: String) -> Text {
-    message.truncate(message.floor_char_boundary(usize::from(i16::MAX.unsigned_abs())));
+    message.truncate(message.floor_char_boundary(types::limits::STRING_BYTES_MAX));
     message.into()
 }
 

@@ -178,8 +178,8 @@ fn evaluate(shard: &mut Shard, connection: ConnId, message: &[u8]) -> Result<Res
         }
         ServerStep::Welcome(token, Authenticated { name, by_delegation_token, expires_at_ms }) => {
             let principal = Text::from(format!("User:{name}"));
-            if i16::try_from(principal.len()).is_err() {
-                return Err(refused("the principal is longer than the 32767 bytes that a response can hold"));
+            if principal.len() > types::limits::STRING_BYTES_MAX {
+                return Err(refused("the principal is too long for a response to hold"));
             }
             check_unchanged(session, &principal)?;
             let lifetime_ms = session.complete(now, principal.clone(), login.mechanism(), expires_at_ms);

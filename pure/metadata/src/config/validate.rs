@@ -4,6 +4,7 @@ use super::definition::{Definition, UpdateMode, split};
 use super::{Overrides, Resource, ResourceKind, Settings, TopicConfig, group, listener, nearest, topic};
 use crate::api_error::refuse;
 use crate::{Refused, remote_storage, schema_validation};
+use types::limits::STRING_BYTES_MAX;
 use types::{ErrorCode, Text};
 
 /// An IncrementalAlterConfigs operation on one config.
@@ -88,9 +89,6 @@ pub fn replace(settings: &Settings, resource: &Resource, given: &[(Text, Option<
     Ok(values)
 }
 
-/// The longest string that old versions of DescribeConfigs can carry.
-const VALUE_BYTES_MAX: usize = 32_767;
-
 /// Checks all values that a resource would have.
 pub fn validate(settings: &Settings, resource: &Resource, values: &Overrides) -> Result<(), Refused> {
     for (name, value) in values {
@@ -165,8 +163,8 @@ fn validate_group(settings: &Settings, values: &Overrides) -> Result<(), Refused
 }
 
 fn check_length(name: &str, value: &str) -> Result<(), Refused> {
-    if value.len() > VALUE_BYTES_MAX {
-        return refuse!(INVALID_CONFIG, "The value of {name} is longer than {VALUE_BYTES_MAX} bytes.");
+    if value.len() > STRING_BYTES_MAX {
+        return refuse!(INVALID_CONFIG, "The value of {name} is longer than {STRING_BYTES_MAX} bytes.");
     }
     Ok(())
 }

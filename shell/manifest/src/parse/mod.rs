@@ -16,7 +16,7 @@ use vltava_client::Text;
 
 const KEYS: [&str; 7] = ["defaults", "topics", "users", "acls", "quotas", "registry", "schemas"];
 /// Brokers and the protocol limit most names further.
-const NAME_BYTES_MAX: usize = 32_767;
+const NAME_BYTES_MAX: usize = types::limits::STRING_BYTES_MAX;
 
 /// Parses one file. The files that it refers to are relative to `path`.
 pub fn parse(path: &Path, text: &str) -> std::result::Result<Manifest, String> {

@@ -27,6 +27,7 @@ use metadata::controller::{Command, Controller, Decision, Liveness, Reply};
 use metadata::{Delta, Image, Record, upgrade, wire_version};
 use quorum::{AppendError, Entry, SnapshotId};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use types::limits::STRING_BYTES_MAX;
 use types::{ErrorCode, Instant, LeaderEpoch, NodeId, Now, Offset, Rng, Uuid};
 
 pub(crate) struct ControllerHost {
@@ -236,10 +237,10 @@ impl ControllerHost {
         }
         let records: Vec<Bytes> = decision.records.iter().map(|record| record.encode(wire_version(record))).collect();
         // No node could start again with a string that the decoder refuses. Shorter records cannot have one.
-        let mut long = records.iter().filter(|record| record.len() > usize::from(i16::MAX.unsigned_abs()));
+        let mut long = records.iter().filter(|record| record.len() > STRING_BYTES_MAX);
         if long.any(|record| Record::decode(record.clone()).is_err()) {
-            let why = "a name or value is too long to be stored: the limit is 32767 bytes";
-            return (decision, Err((ErrorCode::INVALID_REQUEST, why.to_owned())));
+            let why = format!("a name or value is too long to be stored: the limit is {STRING_BYTES_MAX} bytes");
+            return (decision, Err((ErrorCode::INVALID_REQUEST, why)));
         }
         if !records.is_empty() {
             if let Err(error) = self.store.append(now, active.epoch, &records) {

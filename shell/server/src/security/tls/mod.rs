@@ -18,6 +18,7 @@ pub use session::Session;
 
 use crate::platform;
 use broker::sasl::SslPrincipalRules;
+use broker::types::limits::STRING_BYTES_MAX;
 use client_verifier::ClientVerifier;
 use file_cache::FileCache;
 use rustls::crypto::CryptoProvider;
@@ -166,12 +167,7 @@ impl Server {
     /// Maps a client certificate to a principal name.
     fn user(&self, certificate: &Certificate<'_>) -> Result<String, String> {
         let name = certificate.subject().ok_or("the subject of the client certificate is malformed")?;
-        if i16::try_from(format!("User:{name}").len()).is_err() {
-            return Err("the subject of the client certificate is too long for a principal in a response".to_owned());
-        }
-        self.names
-            .user(&name)
-            .ok_or_else(|| format!("no rule in ssl.principal.mapping.rules matches the client certificate {name}"))
+        map_subject(&self.names, &name)
     }
 
     /// Reloads the stores that have changed on disk. Affects only new connections.
@@ -181,6 +177,14 @@ impl Server {
 
     fn count(&self, has_succeeded: bool) {
         if has_succeeded { &self.made } else { &self.failed }.fetch_add(1, Relaxed);
+    }
+}
+
+fn map_subject(rules: &SslPrincipalRules, subject: &str) -> Result<String, String> {
+    match rules.user(subject) {
+        Some(user) if "User:".len() + user.len() <= STRING_BYTES_MAX => Ok(user),
+        Some(_) => Err("the principal of the client certificate is too long for a response to hold".to_owned()),
+        None => Err(format!("no rule in ssl.principal.mapping.rules matches the client certificate {subject}")),
     }
 }
 

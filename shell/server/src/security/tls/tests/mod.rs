@@ -69,6 +69,18 @@ fn principals_are_mapped_as_in_kafka() {
 }
 
 #[test]
+fn a_principal_must_fit_into_a_response() {
+    let mapped = |rules: &str, bytes: usize| {
+        let rules = names(rules).expect("the rules are right");
+        map_subject(&rules, &format!("CN={}", "a".repeat(bytes - "User:CN=".len()))).map(|user| user.len())
+    };
+    assert_eq!(mapped("DEFAULT", 32_767), Ok(32_762));
+    assert!(mapped("DEFAULT", 32_768).is_err_and(|why| why.contains("too long")));
+    assert!(mapped("RULE:^CN=(.*)$/$1$1/", 20_000).is_err_and(|why| why.contains("too long")));
+    assert_eq!(mapped("RULE:^CN=(a).*$/$1/", 40_000), Ok(1));
+}
+
+#[test]
 fn rules_that_kafka_rejects_are_rejected() {
     for rules in [
         "default",
