@@ -4,11 +4,11 @@
 
 use super::TopicPartition;
 use super::assignor::{Assignment, Member, Members, empty_assignment, partitions};
-use crate::admin::indexes_by_topic;
+use crate::admin::{indexes_by_topic, topic_partitions};
 use bytes::Bytes;
 use std::collections::{BTreeMap, BTreeSet};
+use types::Text;
 use types::codec::{Reader, Writer};
-use types::{PartitionIndex, Text};
 
 pub fn assign(members: &Members, topics: &BTreeMap<Text, i32>, is_cooperative: bool) -> Assignment {
     let owners = owners(members, topics, is_cooperative);
@@ -90,11 +90,7 @@ fn decode(data: &Bytes) -> Option<(Vec<TopicPartition>, i32)> {
     let mut reader = Reader::new(data.clone());
     let topics = reader.list(false, |reader| Ok((reader.text(false)?, reader.list(false, Reader::i32)?))).ok()?;
     let generation = if reader.remaining() == 0 { -1 } else { reader.i32().ok()? };
-    let partitions = |(topic, indexes): (Text, Vec<i32>)| {
-        let topic = topic.detached();
-        indexes.into_iter().map(move |index| (topic.clone(), PartitionIndex(index)))
-    };
-    Some((topics.into_iter().flat_map(partitions).collect(), generation))
+    Some((topic_partitions(topics.iter().map(|(topic, indexes)| (topic, indexes))).collect(), generation))
 }
 
 /// Moves one partition to a subscriber that has at least two fewer than its owner. Returns false if none can move.

@@ -14,12 +14,13 @@
 use super::rollback::{Point, Rollback};
 use super::{Objects, Plan, damaged};
 use crate::{Extent, Manifest, ObjectId, Result, Rewind};
+use std::sync::Arc;
 use types::{Offset, ProducerId, Timestamp};
 
 /// A manifest that is not committed yet.
 #[derive(Clone)]
 pub(crate) struct Cut {
-    pub manifest: Manifest,
+    pub manifest: Arc<Manifest>,
     /// The extents that it no longer needs.
     pub removed: Vec<Extent>,
 }
@@ -55,5 +56,5 @@ pub(crate) fn cut(
     kept.extents.splice(..0, head.iter().copied());
     kept.epochs.retain(|(_, first)| *first < end);
     kept.fingerprint.take_if(|_| end < manifest.end);
-    Ok(Cut { manifest: Manifest { start: manifest.start, high_watermark: end, ..kept }, removed })
+    Ok(Cut { manifest: Arc::new(Manifest { start: manifest.start, high_watermark: end, ..kept }), removed })
 }

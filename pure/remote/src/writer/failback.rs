@@ -9,6 +9,7 @@ use crate::job::JobClass;
 use crate::offline::{self, Cut, Objects};
 use crate::{ManifestId, Rewind, View};
 use log::{Disk, Error, Log, Reason, Span};
+use std::sync::Arc;
 
 /// Each attempt has its own object ids, because the requests of a failed one may still arrive.
 const IDS_PER_ATTEMPT: u64 = 1 << 20;
@@ -27,7 +28,7 @@ impl<D: Disk> Writer<D> {
         stored: &View,
         rewind: Rewind,
     ) -> Result<Option<Cut>, Error> {
-        let unchanged = || Cut { manifest: (*stored.manifest).clone(), removed: Vec::new() };
+        let unchanged = || Cut { manifest: stored.manifest.clone(), removed: Vec::new() };
         if log.latest_epoch() >= Some(rewind.epoch) || stored.id.is_none() {
             return Ok(Some(unchanged()));
         }
@@ -50,7 +51,7 @@ impl<D: Disk> Writer<D> {
                 }
             }
         }
-        let manifest = if is_pending { stored.manifest.rewound(rewind) } else { unchanged().manifest };
+        let manifest = if is_pending { Arc::new(stored.manifest.rewound(rewind)) } else { stored.manifest.clone() };
         if log.has_remote_records() && manifest.next_offset() < log.local_start_offset() {
             // The log restarts at the end of the remaining extents, and the mirror link copies the rest again.
             log.discard(context.now, Span::All { restart_at: log.start_offset() }, Reason::Unverified)?;

@@ -248,7 +248,7 @@ impl<D: Disk> Writer<D> {
     ) -> Result<(), Error> {
         let (view, removed) = match self.rewind.filter(|_| leader.is_none() && !self.is_read_only) {
             Some(rewind) => match self.rewound(context, log, stored, rewind)? {
-                Some(Cut { manifest, removed }) => (View { manifest: Arc::new(manifest), ..stored.clone() }, removed),
+                Some(Cut { manifest, removed }) => (View { manifest, ..stored.clone() }, removed),
                 None => return Ok(()),
             },
             None => (stored.clone(), Vec::new()),

@@ -77,8 +77,5 @@ impl Meter {
 
 #[inline]
 fn start_of(name: &str) -> &str {
-    if name.len() <= NAME_BYTES_MAX {
-        return name;
-    }
     &name[..name.floor_char_boundary(NAME_BYTES_MAX)]
 }
