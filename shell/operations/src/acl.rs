@@ -85,18 +85,20 @@ pub async fn explain(session: &dyn AdminSession, access: &Access<'_>) -> Result<
             why.push_str(&format!("; but it is {outcome} from {others}"));
         }
     }
-    let rule = rule_of(verdict).and_then(rule).cloned();
+    let rule = match verdict {
+        Verdict::Allowed(id) | Verdict::Denied(id) => rule(id).cloned(),
+        Verdict::SuperUser | Verdict::NotAllowed | Verdict::Unnamed { .. } => None,
+    };
     Ok(Explanation { allowed: verdict.is_allowed(), why, rule, has_authorizer: true })
 }
 
 /// The authorizer as the first broker configures it, and whether that broker reports `super.users`.
 async fn authorizer(session: &dyn AdminSession) -> Result<(Authorizer, bool), OperationError> {
     let overview = session.request("describing the cluster", session.client().overview()).await?;
-    let mut known: Vec<Config> = Vec::new();
-    if let Some(first) = overview.brokers.first() {
-        let broker = Resource::broker(first.node);
-        known = session.client().configs(broker).await.unwrap_or_default();
-    }
+    let known = match overview.brokers.first() {
+        Some(first) => session.client().configs(Resource::broker(first.node)).await.unwrap_or_default(),
+        None => Vec::new(),
+    };
     Ok(authorizer_of(&known))
 }
 
@@ -107,13 +109,6 @@ pub fn authorizer_of(known: &[Config]) -> (Authorizer, bool) {
     let super_users = acl::split(value("super.users").unwrap_or_default()).map(Text::from).collect();
     let allows_unnamed = value("allow.everyone.if.no.acl.found").is_some_and(|value| value == "true");
     (Authorizer { super_users, allows_unnamed }, has_super_users)
-}
-
-fn rule_of(verdict: Verdict) -> Option<Uuid> {
-    match verdict {
-        Verdict::Allowed(id) | Verdict::Denied(id) => Some(id),
-        Verdict::SuperUser | Verdict::NotAllowed | Verdict::Unnamed { .. } => None,
-    }
 }
 
 /// The ACLs in the form that the authorizer evaluates, each with its index in the list as its id.

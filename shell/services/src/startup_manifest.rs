@@ -10,7 +10,7 @@
 use manifest::{Allowance, Caller, Cluster, Manifest, Options, Risk};
 use operations::error::OperationError;
 use operations::schemas::{LocalFuture, RegistryClient, Request, Response, Transport};
-use operations::text::some;
+use operations::text::{listed, some};
 use registry::{Action, AuditEvent, Registry, Resource};
 use server::StartupTask;
 use server::config::Config;
@@ -107,12 +107,11 @@ impl Applier {
     }
 
     fn finish(&self, refusals: Vec<String>) {
-        if refusals.is_empty() {
+        let Some(refusals) = listed(refusals) else {
             tracing::info!("the cluster matches the manifest");
             return self.task.finish(None);
-        }
-        let text =
-            format!("changes were skipped at startup, and are left to `vltava apply`: {}", some(refusals.into_iter()));
+        };
+        let text = format!("changes were skipped at startup, and are left to `vltava apply`: {refusals}");
         tracing::warn!("{text}");
         self.task.finish(Some(("manifest_skipped", text)));
     }

@@ -5,7 +5,7 @@ use super::{Cluster, Result};
 use crate::files::password;
 use crate::plan::{Action, Plan};
 use operations::error::{OperationError, ignoring};
-use operations::text::some;
+use operations::text::listed;
 use vltava_client::{Acl, AclPermission, AclResource, ConfigChange, ErrorCode, Resource, Target, Text};
 
 const ACLS_MAX: usize = 1000;
@@ -151,10 +151,5 @@ impl Cluster {
 }
 
 fn check_allowed(plan: &Plan) -> Result<()> {
-    let refusals = plan.refusals();
-    if refusals.is_empty() {
-        Ok(())
-    } else {
-        Err(OperationError::failed(format!("refused: {}", some(refusals.into_iter()))))
-    }
+    listed(plan.refusals()).map_or(Ok(()), |refusals| Err(OperationError::failed(format!("refused: {refusals}"))))
 }

@@ -154,8 +154,7 @@ impl Plan {
     }
 
     fn add(&mut self, section: Section, name: &str, action: Action) -> &mut Change {
-        self.changes.push(Change { section, name: name.into(), action, details: Vec::new(), hazards: Vec::new() });
-        self.changes.last_mut().expect("it was just added")
+        self.changes.push_mut(Change { section, name: name.into(), action, details: Vec::new(), hazards: Vec::new() })
     }
 }
 

@@ -4,7 +4,7 @@ use super::{CHECKPOINT_GROUP_PREFIX, LinkStatus, POLL_INTERVAL, Phase, Spec};
 use super::{await_applied, change, describe, failure, is_read_only, send, statuses};
 use crate::error::{OperationError, ignoring};
 use crate::session::{AdminSession, all};
-use crate::text::{listed, some};
+use crate::text::listed;
 use ::mirror::requests::{Action, Change, Query};
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -47,11 +47,10 @@ async fn store(session: &dyn AdminSession, change: Change, spec: &Spec) -> Resul
             if matches!(error.code(), Some(ErrorCode::DUPLICATE_RESOURCE | ErrorCode::INVALID_UPDATE_VERSION)) =>
         {
             let settings = spec.to_string();
-            if !await_brokers(session, &link, &|status| status.is_some_and(|it| it.settings == settings)).await {
-                let is_stored = statuses(session.client(), Some(&link)).await?.iter().any(|it| it.settings == settings);
-                return if is_stored { Ok(()) } else { Err(error) };
-            }
-            return Ok(());
+            let is_same = |status: &LinkStatus| status.settings == settings;
+            let is_stored = await_brokers(session, &link, &|status| status.is_some_and(is_same)).await
+                || statuses(session.client(), Some(&link)).await?.iter().any(is_same);
+            return if is_stored { Ok(()) } else { Err(error) };
         }
         sent => sent?,
     };
@@ -134,13 +133,11 @@ fn refuse_deleting_originals(status: &LinkStatus) -> Result<(), OperationError> 
 /// A source that does not respond may be gone for good, and can still export its records if it returns.
 async fn refuse_during_failback(session: &dyn AdminSession, link: &str) -> Result<(), OperationError> {
     let query = Query::FailingBack { link: link.to_owned() }.expecting::<Vec<String>>();
-    match session.client().call_admin(Target::Any, query, SOURCE_WAIT).await {
-        Ok(topics) if !topics.is_empty() => Err(OperationError::failed(format!(
-            "the source needs link `{link}` to find its diverged records in {}: run `vltava mirror set-aside` there first",
-            some(topics.into_iter())
-        ))),
-        Ok(_) | Err(_) => Ok(()),
-    }
+    let topics = session.client().call_admin(Target::Any, query, SOURCE_WAIT).await.unwrap_or_default();
+    let Some(topics) = listed(topics) else { return Ok(()) };
+    Err(OperationError::failed(format!(
+        "the source needs link `{link}` to find its diverged records in {topics}: run `vltava mirror set-aside` there first"
+    )))
 }
 
 async fn delete_mirrors(session: &dyn AdminSession, link: &str) -> Result<Vec<String>, OperationError> {

@@ -132,9 +132,8 @@ fn login_options(properties: Properties<'_>, module: &str) -> Result<BTreeMap<St
 }
 
 pub fn read_token(path: &str) -> Result<HeaderValue, String> {
-    let mut token = String::new();
-    let read = std::fs::File::open(path).and_then(|file| file.take(TOKEN_BYTES_MAX).read_to_string(&mut token));
-    read.map_err(|error| format!("cannot read the token in {path}: {error}"))?;
+    let read = std::fs::File::open(path).and_then(|file| std::io::read_to_string(file.take(TOKEN_BYTES_MAX)));
+    let token = read.map_err(|error| format!("cannot read the token in {path}: {error}"))?;
     header("Bearer", token.trim())
 }
 

@@ -3,7 +3,7 @@
 
 use super::Reason;
 use crate::cluster_snapshot::ClusterSnapshot;
-use crate::error::{Kind, OperationError};
+use crate::error::{Kind, OperationError, ignoring};
 use crate::health::min_isr;
 use crate::session::AdminSession;
 use crate::text::{name, some};
@@ -98,13 +98,10 @@ async fn check_visible(session: &dyn AdminSession, snapshot: &ClusterSnapshot) -
         unlisted.remove(&topic.name);
     }
     for topic in unlisted {
-        match session.client().topic(topic.clone()).await {
-            Err(error) if error.code() != Some(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION) => {
-                return Err(session.context(format!("describing topic `{topic}`"))(error));
-            }
-            // It was created or deleted meanwhile.
-            Ok(_) | Err(_) => {}
-        }
+        let described = session.client().topic(topic.clone()).await.map(drop);
+        // Unless this fails, it was created or deleted meanwhile.
+        ignoring(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, described)
+            .map_err(session.context(format!("describing topic `{topic}`")))?;
     }
     Ok(())
 }
