@@ -24,21 +24,14 @@ pub async fn brokers(call: &Call) -> Result<Vec<Broker>, ApiError> {
 }
 
 pub async fn topic(call: &Call, name: &str) -> Result<Topic, ApiError> {
-    match call.client().topic(name).await {
-        Err(error)
-            if matches!(
-                error.code(),
-                Some(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION | ErrorCode::INVALID_TOPIC_EXCEPTION)
-            ) =>
-        {
-            Err(ApiError::missing(format!("topic `{name}` does not exist")))
-        }
-        Ok(mut topic) => {
-            topic.partitions.sort_by_key(|partition| partition.index);
-            Ok(topic)
-        }
-        failed => failed.doing(format!("describing topic `{name}`")),
+    let described = call.client().topic(name).await;
+    let code = described.as_ref().err().and_then(Error::code);
+    if matches!(code, Some(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION | ErrorCode::INVALID_TOPIC_EXCEPTION)) {
+        return Err(ApiError::missing(format!("topic `{name}` does not exist")));
     }
+    let mut topic = described.doing(format!("describing topic `{name}`"))?;
+    topic.partitions.sort_by_key(|partition| partition.index);
+    Ok(topic)
 }
 
 pub fn check_partition(topic: &Topic, index: PartitionIndex) -> Result<(), ApiError> {

@@ -4,7 +4,7 @@ use super::cursor::{self, Cursor};
 use crate::api::lookup;
 use crate::call::Call;
 use crate::error::{ApiError, Doing};
-use operations::text::{name, some};
+use operations::text::{listed, name};
 use std::collections::BTreeMap;
 use std::ops::Range;
 use vltava_client::{OffsetAt, PartitionIndex, Timestamp, TopicId, TopicPartition};
@@ -46,11 +46,8 @@ pub async fn select(call: &Call, from: &str) -> Result<Selection, ApiError> {
     let (starts, ends) = lookup::bounds(call, std::slice::from_ref(&topic)).await;
     let (available, offline): (Vec<TopicPartition>, Vec<TopicPartition>) = lookup::partitions(&topic)
         .partition(|topic_partition| starts.contains_key(topic_partition) && ends.contains_key(topic_partition));
-    if !offline.is_empty() {
-        let warning = format!(
-            "these partitions are unavailable, so their records are missing: {}",
-            some(offline.iter().map(name))
-        );
+    if let Some(names) = listed(offline.iter().map(name)) {
+        let warning = format!("these partitions are unavailable, so their records are missing: {names}");
         if available.is_empty() {
             return Err(ApiError::unavailable(warning));
         }
