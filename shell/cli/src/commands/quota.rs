@@ -168,12 +168,8 @@ impl EntityOptions {
     }
 
     fn needed(&self) -> Result<Entity, CliError> {
-        match self.entity() {
-            none if none.is_empty() => {
-                Err(CliError::usage("no quota entity specified: use --user, --client, both, or --ip"))
-            }
-            entity => Ok(entity),
-        }
+        let missing = || CliError::usage("no quota entity specified: use --user, --client, both, or --ip");
+        Some(self.entity()).filter(|entity| !entity.is_empty()).ok_or_else(missing)
     }
 }
 

@@ -235,11 +235,9 @@ impl FindHanging {
 /// All partitions of all topics that have a leader.
 async fn all_partitions(session: &Session) -> Result<Vec<TopicPartition>, CliError> {
     let topics = session.request("listing topics", session.client.overview()).await?.topics;
-    let of_topic = |topic: vltava_client::Topic| {
-        let led = topic.partitions.into_iter().filter(|partition| partition.leader.is_some());
-        led.map(|partition| (topic.name.clone(), partition.index)).collect::<Vec<_>>()
-    };
-    Ok(topics.into_iter().flat_map(of_topic).collect())
+    let all = topics.iter().flat_map(|topic| topic.partitions.iter().map(move |partition| (&topic.name, partition)));
+    let led = all.filter(|(_, partition)| partition.leader.is_some());
+    Ok(led.map(|(topic, partition)| (topic.clone(), partition.index)).collect())
 }
 
 /// The active producers of these partitions.

@@ -5,7 +5,7 @@ use clap::Args;
 use console::Term;
 pub use operations::names::SCRAM_MECHANISMS as MECHANISMS;
 use serde_json::json;
-use std::io::{IsTerminal, Read};
+use std::io::IsTerminal;
 use std::path::PathBuf;
 use terminal::error::CliError;
 use terminal::session::Session;
@@ -70,17 +70,9 @@ impl List {
     }
 }
 
-fn first_line(text: &str) -> &str {
-    text.lines().next().unwrap_or_default()
-}
-
 fn password(file: Option<&PathBuf>, user: &str) -> Result<String, CliError> {
     let text = match file {
-        Some(file) if file.as_os_str() == "-" => {
-            let mut text = String::new();
-            std::io::stdin().lock().read_to_string(&mut text)?;
-            text
-        }
+        Some(file) if file.as_os_str() == "-" => std::io::read_to_string(std::io::stdin())?,
         Some(file) => std::fs::read_to_string(file)
             .map_err(|error| CliError::usage(format!("--password-file {}: {error}", file.display())))?,
         None if !std::io::stdin().is_terminal() => {
@@ -101,7 +93,7 @@ fn password(file: Option<&PathBuf>, user: &str) -> Result<String, CliError> {
             password
         }
     };
-    match first_line(&text) {
+    match text.lines().next().unwrap_or_default() {
         "" => Err(CliError::usage("the password is empty")),
         password => Ok(password.to_owned()),
     }

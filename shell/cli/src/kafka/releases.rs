@@ -72,21 +72,20 @@ pub fn version_mapping(given: &Arguments) -> Result<(), CliError> {
 pub fn feature_dependencies(given: &Arguments) -> Result<(), CliError> {
     for pair in given.all("feature") {
         let (name, level) = feature_level(pair)?;
-        let required = match (name, level) {
+        match (name, level) {
             (METADATA_VERSION, FIRST..=LATEST) => {
-                say(format!("{name}={level} ({}) has no dependencies.", metadata_version(level)))?;
-                continue;
+                say(format!("{name}={level} ({}) has no dependencies.", metadata_version(level)))?
             }
-
-            (ELIGIBLE_REPLICAS, 1) => ELIGIBLE_REPLICAS_SINCE,
+            (ELIGIBLE_REPLICAS, 1) => {
+                let required = ELIGIBLE_REPLICAS_SINCE;
+                say(format!("{name}={level} requires:"))?;
+                say(format!("    {METADATA_VERSION}={required} ({})", metadata_version(required)))?;
+            }
             _ if default_levels(LATEST).any(|(known, highest)| known == name && (0..=highest).contains(&level)) => {
                 say(format!("{name}={level} has no dependencies."))?;
-                continue;
             }
             _ => return Err(given.usage(format!("unknown feature or level {pair}; see version-mapping"))),
-        };
-        say(format!("{name}={level} requires:"))?;
-        say(format!("    {METADATA_VERSION}={required} ({})", metadata_version(required)))?;
+        }
     }
     Ok(())
 }

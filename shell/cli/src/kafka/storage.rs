@@ -92,20 +92,17 @@ pub fn expand_files(words: &[String]) -> Result<Vec<String>, CliError> {
     Ok(expanded)
 }
 
-fn read_if_present(path: &Path) -> Result<Option<Properties>, String> {
-    if !path.try_exists().map_err(|error| format!("{}: {error}", path.display()))? {
-        return Ok(None);
-    }
-    Ok(Some(read_properties(path).map_err(|error| error.to_string())?.into_iter().collect()))
-}
-
 /// What `meta.properties` says, or will say after the first start. `None` if the directory is not formatted.
 fn identity(directory: &Path, config: &StorageConfig) -> Result<Option<MetaProperties>, String> {
     if let Some(meta) = read_meta_properties(directory)? {
         return Ok(Some(meta));
     }
-    let cluster_id = read_if_present(&directory.join(BOOTSTRAP_FILE))?.and_then(|mut stored| stored.remove(CLUSTER_ID));
-    Ok(cluster_id.map(|id| MetaProperties::new(&id, config.settings.node_id())))
+    let path = directory.join(BOOTSTRAP_FILE);
+    if !path.try_exists().map_err(|error| format!("{}: {error}", path.display()))? {
+        return Ok(None);
+    }
+    let stored = Properties::from_iter(read_properties(&path).map_err(|error| error.to_string())?);
+    Ok(stored.get(CLUSTER_ID).map(|id| MetaProperties::new(id, config.settings.node_id())))
 }
 
 fn info(config: &StorageConfig) -> Result<(), CliError> {

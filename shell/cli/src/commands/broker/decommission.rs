@@ -11,7 +11,7 @@ use operations::stranded;
 use serde_json::json;
 use std::time::Duration;
 use terminal::error::CliError;
-use terminal::output::{name, some};
+use terminal::output::{listed, name};
 use terminal::session::{DryRun, Session};
 use terminal::table::{count, size};
 use vltava_client::{Error, ErrorCode, NodeId, Quorum};
@@ -106,13 +106,11 @@ impl Decommission {
     /// Fails unless every replica has somewhere to go and something to copy from. Returns the bytes to copy.
     async fn prepare(&self, session: &Session, snapshot: &ClusterSnapshot, node: NodeId) -> Result<u64, CliError> {
         let drain = Plan::decommission(snapshot, node)?;
-        let lost = stranded::partitions(snapshot, node);
         if self.accept_loss {
             give_up_stranded(session, snapshot, node, self.mode.dry_run).await?;
-        } else if !lost.is_empty() {
+        } else if let Some(lost) = listed(stranded::partitions(snapshot, node).iter().map(name)) {
             return Err(CliError::failed(format!(
-                "only broker {node} has the records of {}: start it, or give them up with --accept-loss",
-                some(lost.iter().map(name))
+                "only broker {node} has the records of {lost}: start it, or give them up with --accept-loss"
             )));
         }
         Ok(drain.bytes())

@@ -16,11 +16,9 @@ use clap::Args;
 use operations::reassignment_plan::{Plan, cancel_moves};
 use operations::text::ids;
 use serde_json::json;
-use std::collections::BTreeMap;
 use terminal::error::CliError;
 use terminal::session::Session;
 use terminal::table::{Table, count};
-use vltava_client::{Reassignment, TopicPartition};
 
 actions! {
     /// Describe, balance and upgrade the cluster, and manage its quorum.
@@ -83,7 +81,9 @@ impl Moves {
     async fn run(&self, session: &Session) -> Result<(), CliError> {
         let moving = session.request("listing reassignments", session.client.reassignments()).await?;
         if self.cancel {
-            return self.cancel(session, &moving).await;
+            cancel_moves(session, &moving).await?;
+            let text = || format!("cancelled {}\n", count(moving.len(), "reassignment"));
+            return session.print(|| json!({ "cancelled": moving.len() }), text);
         }
         let mut table =
             Table::new("topic, >partition, replicas, adding, removing, #bytes_left=LEFT, -seconds_left, +time_left");
@@ -94,11 +94,5 @@ impl Moves {
             table.row(json!([topic.as_str(), partition.0, target, adding, removing, left.bytes, left.seconds, time]));
         }
         session.show(&table, "no reassignments in progress")
-    }
-
-    async fn cancel(&self, session: &Session, moving: &BTreeMap<TopicPartition, Reassignment>) -> Result<(), CliError> {
-        cancel_moves(session, moving).await?;
-        let total = moving.len();
-        session.print(|| json!({ "cancelled": total }), || format!("cancelled {}\n", count(total, "reassignment")))
     }
 }

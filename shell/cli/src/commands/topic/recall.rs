@@ -70,16 +70,10 @@ impl Recall {
         let configs = session.request(doing.clone(), session.client.configs(resource.clone())).await?;
         let is_true = |name: &str| Config::value_of(&configs, name).is_some_and(|it| it.eq_ignore_ascii_case("true"));
         let delete = |name| (Text::from_static(name), ConfigChange::Delete);
-        let alter = |changes| {
-            session.request(doing.clone(), session.client.alter_configs(resource.clone(), changes, self.mode.dry_run))
-        };
         if is_true(ENABLE) {
-            alter(vec![
-                delete(ENABLE),
-                delete(DELETE),
-                (Text::from_static(RECALL), ConfigChange::Set(Text::from_static("true"))),
-            ])
-            .await?;
+            let recall = (Text::from_static(RECALL), ConfigChange::Set(Text::from_static("true")));
+            let changes = vec![delete(ENABLE), delete(DELETE), recall];
+            session.request(doing, session.client.alter_configs(resource, changes, self.mode.dry_run)).await?;
         }
         Ok(is_true(ENABLE) || is_true(RECALL))
     }
