@@ -148,11 +148,9 @@ pub fn assign_policies(
     let users = security.badges.values().map(|badge| Text::from(format!("User:{}", badge.username)));
     let nodes: Vec<Text> = users.chain(super_users).collect();
     let shared = between_brokers(settings, listeners).filter(|listener| !listener.protocol.is_sasl());
-    let shared = shared.filter(|listener| match peer.as_deref() {
-        // `--join` may name it.
-        Some(peer) => !is_secured(peer) && !is_secured(listener),
-        None => true,
-    });
+    // `--join` may name it.
+    let shared =
+        shared.filter(|listener| peer.as_deref().is_none_or(|peer| !is_secured(peer) && !is_secured(listener)));
     let shared = shared.map(|listener| listener.name.clone());
     let voters = super::quorum::voters(settings).unwrap_or_default();
     let voter_port = voters.iter().find(|(id, _)| *id == settings.node_id().0).map(|(_, address)| address.port);

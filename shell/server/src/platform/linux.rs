@@ -3,7 +3,7 @@
 
 use rustix::fs::{FallocateFlags, fallocate};
 use rustix::io::{Errno, ReadWriteFlags, preadv2};
-use rustix::net::{SendAncillaryBuffer, SendFlags, sendmsg};
+use rustix::net::{SendAncillaryBuffer, SendFlags, sendmsg, sockopt};
 use std::fs::File;
 use std::io::{self, IoSlice, IoSliceMut};
 use std::ops::Range;
@@ -128,7 +128,6 @@ pub fn boot_id() -> Option<String> {
 
 /// Detects a dead peer after about two minutes without traffic.
 pub fn keep_alive<S: AsFd>(socket: S) -> io::Result<()> {
-    use rustix::net::sockopt;
     sockopt::set_socket_keepalive(&socket, true)?;
     sockopt::set_tcp_keepidle(&socket, std::time::Duration::from_secs(90))?;
     sockopt::set_tcp_keepintvl(&socket, std::time::Duration::from_secs(10))?;
@@ -139,7 +138,6 @@ pub fn keep_alive<S: AsFd>(socket: S) -> io::Result<()> {
 /// Detects a dead peer of a link within about ten seconds, whether or not data is unacknowledged: a network partition
 /// must not stall the cluster.
 pub fn detect_dead_peer<S: AsFd>(socket: S) -> io::Result<()> {
-    use rustix::net::sockopt;
     sockopt::set_socket_keepalive(&socket, true)?;
     sockopt::set_tcp_keepidle(&socket, std::time::Duration::from_secs(4))?;
     sockopt::set_tcp_keepintvl(&socket, std::time::Duration::from_secs(1))?;

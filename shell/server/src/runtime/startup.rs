@@ -62,7 +62,7 @@ pub(super) fn prepare(config: &mut Config) -> Result<Prepared, String> {
     discovery::refuse_unsupported_cluster(config)?;
     discovery::refuse_running_node_id(config)?;
     let running_id = discovery::running_cluster_id(config)?;
-    let listeners = bind_all(config)?;
+    let listeners = config.listeners.iter().map(|it| bind(it, "--listen", config)).collect::<Result<Vec<_>, _>>()?;
     let addresses: Vec<SocketAddr> = listeners.iter().filter_map(|listener| listener.local_addr().ok()).collect();
     let peer_listener = config.peer.as_ref().map(|peer| bind(peer, "--peer-listen", config)).transpose()?;
     let peer = peer_listener.as_ref().and_then(|listener| listener.local_addr().ok());
@@ -217,10 +217,6 @@ fn find_cluster(
         id => id,
     };
     Ok((join, cluster_id))
-}
-
-fn bind_all(config: &Config) -> Result<Vec<TcpListener>, String> {
-    config.listeners.iter().map(|listener| bind(listener, "--listen", config)).collect()
 }
 
 fn bind(Listener { address, .. }: &Listener, flag: &str, config: &Config) -> Result<TcpListener, String> {

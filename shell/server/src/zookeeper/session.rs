@@ -48,10 +48,8 @@ pub async fn open(to: &ZooKeeper, wait_max: Duration) -> Result<Client, OpenErro
 /// Enables TLS after a test handshake: the client library would retry until its timeout without reporting the cause.
 async fn secure(connector: Connector, tls: &Tls, servers: &str) -> Result<Connector, String> {
     let authorities = tls.truststore.ca_certificates(TRUSTSTORE)?;
-    let identity = match tls.keystore.is_empty() {
-        true => None,
-        false => Some(tls.keystore.identity(KEYSTORE, &tls.keystore.password)?),
-    };
+    let identity =
+        (!tls.keystore.is_empty()).then(|| tls.keystore.identity(KEYSTORE, &tls.keystore.password)).transpose()?;
     tls_probe::provide(tls.versions)?;
     let mut roots = RootCertStore::empty();
     roots.add_parsable_certificates(authorities.iter().cloned());

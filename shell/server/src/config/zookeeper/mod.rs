@@ -41,14 +41,9 @@ pub fn take(
         |name: &str| file.iter().chain(&*others).rfind(|given| given.name == name && !given.value.trim().is_empty());
     let session_timeout_ms = match last(SESSION_TIMEOUT) {
         None => SESSION_TIMEOUT_MS,
-        Some(given) => match given.value.trim().parse() {
+        Some(RawSetting { place, value, .. }) => match value.trim().parse() {
             Ok(ms) if ms > 0 => ms,
-            _ => {
-                return Err(format!(
-                    "{}: {SESSION_TIMEOUT}={} is not a positive number of milliseconds",
-                    given.place, given.value
-                ));
-            }
+            _ => return Err(format!("{place}: {SESSION_TIMEOUT}={value} is not a positive number of milliseconds")),
         },
     };
     // Empty values are significant for the security settings.
