@@ -58,3 +58,57 @@ pub(crate) fn cut(
     kept.fingerprint.take_if(|_| end < manifest.end);
     Ok(Cut { manifest: Arc::new(Manifest { start: manifest.start, high_watermark: end, ..kept }), removed })
 }
+
+#[cfg(test)]
+mod tests {
+    use super::super::builder::Builder;
+    use super::*;
+    use crate::{MemoryBucket, Parallel, PartitionKeys};
+    use log::AbortedRange;
+    use record::{EndTransaction, Header, Template};
+    use types::{LeaderEpoch, PartitionIndex, ProducerEpoch, Sequence, TopicId, TopicPartition};
+
+    /// A transactional record, or with `commit` a marker.
+    fn batch(base_offset: Offset, producer: i64, commit: Option<bool>) -> bytes::Bytes {
+        let (producer_id, producer_epoch) = (ProducerId(producer), ProducerEpoch(0));
+        let template = Template { base_offset, producer_id, producer_epoch, ..Template::default() };
+        if let Some(commit) = commit {
+            return EndTransaction { commit, coordinator_epoch: 0 }.batch(template, Timestamp(1));
+        }
+        let mut batch = record::Builder::new(Template { base_sequence: Sequence(0), transactional: true, ..template });
+        batch.append(Timestamp(1), None, Some(b"v"), &[]);
+        batch.finish()
+    }
+
+    #[test]
+    fn an_abort_without_a_known_end_does_not_include_the_producers_next_transaction() {
+        let bucket = MemoryBucket::default();
+        let keys = PartitionKeys::new("cluster", TopicPartition { topic: TopicId::ZERO, partition: PartitionIndex(0) });
+        let objects = Objects { bucket: &bucket, keys: &keys, parallel: Parallel::SERIAL };
+        let endless =
+            AbortedRange { producer_id: ProducerId(7), first_offset: Offset(0), last_offset: Offset(i64::MAX) };
+        // Producer 7 aborts at offset 1 and commits at 4. The transaction of producer 8 is open at the cut.
+        let segments = [
+            (vec![(7, None)], vec![endless]),
+            (vec![(7, Some(false)), (7, None), (8, None)], Vec::new()),
+            (vec![(7, Some(true)), (8, Some(true))], Vec::new()),
+        ];
+        let (mut manifest, mut id, mut producers) = (Manifest::default(), ObjectId::default(), bytes::Bytes::new());
+        for (batches, aborted) in segments {
+            let mut builder = Builder::new(objects, id.advance(), manifest.end, &producers);
+            for (producer, commit) in batches {
+                let batch = batch(builder.end(), producer, commit);
+                let header = Header { leader_epoch: LeaderEpoch(0), ..Header::parse(&batch).unwrap() };
+                builder.push(&header, &batch).unwrap();
+            }
+            let (extent, index) = builder.finish(&aborted, Timestamp(1)).unwrap();
+            manifest.push(extent, &[(LeaderEpoch(0), Offset::ZERO)]);
+            producers = index.producers;
+        }
+        let rewind = Rewind { epoch: LeaderEpoch(1), end: Offset(3), cut: Offset(5) };
+        let kept = cut(objects, (&manifest, rewind), &[], id, Timestamp(2)).unwrap().manifest;
+        assert_eq!(Vec::from_iter(kept.extents.iter().map(|it| it.end.0)), [1, 4, 5]);
+        let aborted = objects.index(&kept.extents[1]).unwrap().unwrap().aborted;
+        assert_eq!(Vec::from_iter(aborted.iter().map(|it| (it.producer_id.0, it.first_offset.0))), [(7, 0), (8, 3)]);
+    }
+}
