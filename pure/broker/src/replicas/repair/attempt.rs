@@ -6,8 +6,15 @@ use log::repair::{Ending, Survey};
 use metadata::Partition;
 use types::Offset;
 
+/// A disk that is damaged anew during so many repairs in a row will not keep the next one either.
+const EXCUSED_MAX: u32 = 32;
+
 pub(in crate::replicas) struct Repair {
     pub plan: Plan,
+    /// A patch has replaced damaged bytes.
+    pub(super) has_changed_bytes: bool,
+    /// How many of the earlier repairs were excused; see `is_excused`.
+    pub(super) excused: u32,
     /// It could not be loaded with its damage.
     pub(super) is_unservable: bool,
     /// How the files are read.
@@ -47,12 +54,12 @@ impl Repair {
         self.stage == Stage::Unrepaired
     }
 
-    /// Whether this repair, after which the log has failed to load, brings the replica closer to being copied from its leader.
-    /// One that has replaced damaged bytes does not while the partition awaits an election, which may be waiting for this log.
-    pub(super) fn counts_as_attempt(&self, awaits_election: bool) -> bool {
-        let is_progress = awaits_election && self.plan.survey.as_ref().is_some_and(Survey::has_changed_bytes);
-        types::mark!("repairs-continue-without-a-leader", is_progress && self.plan.attempts > 0);
-        !self.is_unrepaired() && !is_progress
+    /// Whether this repair, after which the log has failed to load, is excused from counting as a failed attempt. Failed attempts
+    /// end in a copy of the leader, but the election of one may be waiting for this log.
+    pub(super) fn is_excused(&self, awaits_election: bool) -> bool {
+        let is_excused = awaits_election && self.has_changed_bytes && self.excused < EXCUSED_MAX;
+        types::mark!("repairs-continue-without-a-leader", is_excused && self.plan.attempts > 0);
+        is_excused
     }
 
     /// If a repair has emptied `log`, now or before it was damaged again, tells it which committed records it had.

@@ -130,13 +130,16 @@ impl Replicas {
         let relapses = self.repairs.history.get(&partition).filter(|(at, _)| now.ms_since(*at) < RELAPSE_MS);
         let state = context.image.partition(partition);
         let awaits_election = state.is_some_and(|it| it.leader.is_none() && context.image.compares_logs(it));
+        let is_excused = earlier.as_ref().is_some_and(|it| it.is_excused(awaits_election));
         let attempts = match &earlier {
-            Some(it) => it.plan.attempts + u32::from(it.counts_as_attempt(awaits_election)),
+            Some(it) => it.plan.attempts + u32::from(!it.is_unrepaired() && !is_excused),
             None => relapses.map_or(0, |(_, count)| *count),
         };
         let leader_epoch = state.map_or(LeaderEpoch::NONE, |state| state.leader_epoch);
         let repair = Box::new(Repair {
             plan: Plan::new(origin, now, leader_epoch, attempts),
+            has_changed_bytes: false,
+            excused: earlier.as_ref().map_or(0, |it| it.excused) + u32::from(is_excused),
             is_unservable: earlier.as_ref().is_some_and(|it| it.is_unrepaired()),
             trust,
             committed_offset: committed_offset(row, trust),
@@ -318,6 +321,7 @@ impl Replicas {
             let row = row.clone();
             return self.load_repaired(context, row, &survey, ending);
         }
+        repair.has_changed_bytes |= survey.has_changed_bytes();
         (repair.plan.survey, repair.stage, repair.waits_for) = (Some(survey), Stage::Waiting, None);
         self.repairs.reconsider(partition);
     }
