@@ -54,12 +54,16 @@ use std::ops::Range;
 
 /// The time over which delays add up.
 const WINDOW_MS: u64 = 10_000;
-/// The longest that a pending demotion delays the shrinking of an ISR.
+/// A demotion that would come this long after `replica.lag.time.max.ms` is not worth delaying writes for.
 const SHRINK_DELAY_MS_MAX: u64 = 30_000;
+/// The time to sample, report and confirm a wait.
+const JUDGEMENT_MS: u64 = 2_000;
 
 /// The waits for a leader that are long enough to explain a follower's lag, and may yet get that leader demoted. With the
 /// default settings there are none, because a demotion comes long before any follower leaves the ISR.
-fn pending_waits_ms(context: &Context, policy: &Policy) -> Range<u64> {
+pub(crate) fn pending_waits_ms(context: &Context, policy: &Policy) -> Range<u64> {
     let lag_max_ms = context.settings.unsigned(setting!("replica.lag.time.max.ms"));
-    lag_max_ms / 4..policy.timeout_ms.saturating_mul(2).min(lag_max_ms.saturating_add(SHRINK_DELAY_MS_MAX))
+    let judged_ms = policy.timeout_ms.saturating_add(policy.timeout_ms / 4 + JUDGEMENT_MS);
+    let is_soon = policy.is_enabled && judged_ms.saturating_sub(lag_max_ms) <= SHRINK_DELAY_MS_MAX;
+    if is_soon { lag_max_ms / 4..judged_ms } else { 0..0 }
 }

@@ -2,9 +2,8 @@
 //!
 //! Nothing here outlives a controller epoch. A new controller starts every quiet period again.
 
+use super::WINDOW_MS;
 use super::judgement::{Observation, Severity, Suspect, minority, suspects};
-use super::{WINDOW_MS, pending_waits_ms};
-use crate::context::Context;
 use crate::context::Pauses;
 use crate::interface::condition::{ConditionReport, Delay};
 use metadata::condition::{Cause, Demotion, Fitness, Maintenance, Policy};
@@ -13,6 +12,7 @@ use metadata::controller::Heartbeat;
 use metadata::stop_check::{Risk, risks};
 use metadata::{Broker, Image};
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 use types::{Instant, LeaderEpoch, NodeId, Offset, Uuid};
 
 /// A broker repeats its report every second, and with every sample while it waits.
@@ -33,6 +33,8 @@ pub(crate) struct Supervisor {
     started_at: Instant,
     judged_at: Instant,
     brokers: BTreeMap<NodeId, Watched>,
+    /// Since when `pending_waits` has had a wait for each broker without a break.
+    awaited_since: BTreeMap<NodeId, Instant>,
 }
 
 /// What is known about one run of a broker.
@@ -59,7 +61,7 @@ type Fault = (Cause, Vec<Uuid>);
 
 impl Supervisor {
     pub fn new(epoch: LeaderEpoch, now: Instant) -> Supervisor {
-        Supervisor { epoch, started_at: now, judged_at: now, brokers: BTreeMap::new() }
+        Supervisor { epoch, started_at: now, judged_at: now, brokers: BTreeMap::new(), awaited_since: BTreeMap::new() }
     }
 
     pub fn receive(&mut self, image: &Image, now: Instant, report: ConditionReport) {
@@ -102,7 +104,9 @@ impl Supervisor {
             return changes;
         }
         let running = image.alive_brokers().count();
-        let observations = self.observations(image, now);
+        let mut observations = self.observations(image, now);
+        // The others are reported only for `pending_waits`.
+        observations.retain(|it| it.delay.delayed_ms > 0);
         let late = BTreeSet::from_iter(observations.iter().filter(|it| it.delay.is_recent).map(|it| it.delay.node));
         let suspects = suspects(observations, running, policy, &|node| image.lags(node));
         let unreached = self.unreached(image, now, &suspects);
@@ -174,13 +178,17 @@ impl Supervisor {
         stalled.filter(|it| !image.lags(it.observer)).map(|it| it.delay.node).collect()
     }
 
-    /// Each broker whose wait for another may yet get that one demoted, with the other.
-    pub fn pending_waits(&self, context: &Context, image: &Image, policy: &Policy) -> Vec<(NodeId, NodeId)> {
-        let pending_ms = pending_waits_ms(context, policy);
-        let observations = self.observations(image, context.now.at).into_iter();
-        let pending = observations.filter(|it| policy.is_enabled && pending_ms.contains(&it.delay.wait_ms));
-        let pairs = pending.map(|it| (it.observer, it.delay.node));
-        pairs.filter(|(observer, node)| observer != node && !image.lags(*observer) && !image.lags(*node)).collect()
+    /// Each broker whose wait for another may yet get that one demoted, with the other. A series of such waits counts for no
+    /// longer than a single one, because a leader that is always a little late is never demoted.
+    pub fn pending_waits(&mut self, image: &Image, now: Instant, pending_ms: &Range<u64>) -> Vec<(NodeId, NodeId)> {
+        let pending = self.observations(image, now).into_iter().filter(|it| pending_ms.contains(&it.delay.wait_ms));
+        let mut pairs = Vec::from_iter(pending.map(|it| (it.observer, it.delay.node)));
+        pairs.retain(|(observer, node)| observer != node && !image.lags(*observer) && !image.lags(*node));
+        self.awaited_since.retain(|awaited, _| pairs.iter().any(|(_, node)| node == awaited));
+        pairs.retain(|(_, node)| {
+            pending_ms.start + now.ms_since(*self.awaited_since.entry(*node).or_insert(now)) < pending_ms.end
+        });
+        pairs
     }
 
     /// Only those among running brokers. A wait for one counts from its return, because it may have begun with its previous run.

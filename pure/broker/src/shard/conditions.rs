@@ -1,7 +1,7 @@
 //! Connects the steps of `conditions`: samples go to shard 0, its reports to the controller, and the supervisor's decisions into
 //! the metadata log.
 
-use crate::conditions::{Probes, Reporter, Sampler, Supervisor, has_completed_maintenance};
+use crate::conditions::{Probes, Reporter, Sampler, Supervisor, has_completed_maintenance, pending_waits_ms};
 use crate::interface::condition::{Awaited, ConditionReport, Findings, MaintenanceRequest, Stall};
 use crate::interface::operation::{ControllerOp, Outcome, ShardOp};
 use crate::interface::rpc::{ECHO_TAG, Rpc, RpcChannel, software_request};
@@ -190,7 +190,7 @@ impl Shard {
             return;
         };
         supervisor.skip_pauses(self.context.now.at, &self.context.pauses);
-        let waiting = supervisor.pending_waits(&self.context, image, &policy);
+        let waiting = supervisor.pending_waits(image, self.context.now.at, &pending_waits_ms(&self.context, &policy));
         for (broker, demotion) in supervisor.changes(image, self.context.now.at, &policy) {
             self.change_demotion(broker, demotion);
         }

@@ -2,6 +2,7 @@
 
 use super::{controller, health, layout, logged, start, stop_reasons};
 use crate::brokers::Brokers;
+use crate::share_partitions::queue::create_topic;
 
 #[test]
 fn a_demoted_broker_returns_only_once_it_responds() {
@@ -18,6 +19,21 @@ fn a_demoted_broker_returns_only_once_it_responds() {
     brokers.blocked_port = None;
     brokers.sleep_ms(30_000);
     assert_eq!((layout(&mut brokers, 1), health(&mut brokers, 1)), ("1:123 2:123 3:123".to_owned(), Vec::new()));
+}
+
+#[test]
+fn an_unreachable_leader_keeps_its_followers_in_the_isr_if_its_demotion_is_near() {
+    for (timeout_ms, after_lag, after_timeout) in [("12000", "3:123", "1:12"), ("60000", "3:3", "3:3")] {
+        let settings = [("replica.lag.time.max.ms", "4000"), ("broker.session.timeout.ms", timeout_ms)];
+        let mut brokers = Brokers::start(3, 1, 2, &settings);
+        brokers.sleep_ms(5000);
+        brokers.blocked_port = Some(9003);
+        create_topic(&mut brokers, "t", &[&[3, 1, 2]], &[]);
+        brokers.sleep_ms(8000);
+        assert_eq!(layout(&mut brokers, 1), after_lag, "{timeout_ms}");
+        brokers.sleep_ms(10_000);
+        assert_eq!(layout(&mut brokers, 1), after_timeout, "{timeout_ms}");
+    }
 }
 
 #[test]
