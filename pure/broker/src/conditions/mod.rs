@@ -33,7 +33,8 @@
 //!
 //! A leader whose ports are blocked takes its followers for slow. If `replica.lag.time.max.ms` is no longer than the
 //! timeout, it would remove them from the ISR before its demotion, and leave no replica that could take over. So the
-//! controller does not let it remove the last ones while they report a wait for it that `pending_waits_ms` includes.
+//! controller does not let it remove the last ones while they report a wait for it that `pending_waits_ms` includes,
+//! and at least two brokers do.
 
 mod health;
 mod judgement;

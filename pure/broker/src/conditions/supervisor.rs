@@ -182,8 +182,11 @@ impl Supervisor {
     /// longer than a single one, because a leader that is always a little late is never demoted.
     pub fn pending_waits(&mut self, image: &Image, now: Instant, pending_ms: &Range<u64>) -> Vec<(NodeId, NodeId)> {
         let pending = self.observations(image, now).into_iter().filter(|it| pending_ms.contains(&it.delay.wait_ms));
-        let mut pairs = Vec::from_iter(pending.map(|it| (it.observer, it.delay.node)));
-        pairs.retain(|(observer, node)| observer != node && !image.lags(*observer) && !image.lags(*node));
+        let mut all = Vec::from_iter(pending.map(|it| (it.observer, it.delay.node)));
+        all.retain(|(observer, node)| observer != node && !image.lags(*observer) && !image.lags(*node));
+        // If only one broker waits, the link between the two may be broken, and a shrink lets the writes continue.
+        let mut pairs = all.clone();
+        pairs.retain(|(observer, node)| all.iter().any(|(other, awaited)| awaited == node && other != observer));
         self.awaited_since.retain(|awaited, _| pairs.iter().any(|(_, node)| node == awaited));
         pairs.retain(|(_, node)| {
             pending_ms.start + now.ms_since(*self.awaited_since.entry(*node).or_insert(now)) < pending_ms.end

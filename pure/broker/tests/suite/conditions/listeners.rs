@@ -23,12 +23,15 @@ fn a_demoted_broker_returns_only_once_it_responds() {
 
 #[test]
 fn an_unreachable_leader_keeps_its_followers_in_the_isr_if_its_demotion_is_near() {
-    for (timeout_ms, after_lag, after_timeout) in [("12000", "3:123", "1:12"), ("60000", "3:3", "3:3")] {
+    // With two replicas, only one broker waits for it, as if their link were broken.
+    let cases: [(_, &[i32], _, _); 3] =
+        [("12000", &[3, 1, 2], "3:123", "1:12"), ("60000", &[3, 1, 2], "3:3", "3:3"), ("12000", &[3, 1], "3:3", "3:3")];
+    for (timeout_ms, replicas, after_lag, after_timeout) in cases {
         let settings = [("replica.lag.time.max.ms", "4000"), ("broker.session.timeout.ms", timeout_ms)];
         let mut brokers = Brokers::start(3, 1, 2, &settings);
         brokers.sleep_ms(5000);
         brokers.blocked_port = Some(9003);
-        create_topic(&mut brokers, "t", &[&[3, 1, 2]], &[]);
+        create_topic(&mut brokers, "t", &[replicas], &[]);
         brokers.sleep_ms(8000);
         assert_eq!(layout(&mut brokers, 1), after_lag, "{timeout_ms}");
         brokers.sleep_ms(10_000);
