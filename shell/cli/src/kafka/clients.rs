@@ -132,7 +132,8 @@ async fn alter_quotas(
 
 async fn alter_passwords(user: &Text, changes: &[(Text, ConfigChange)], session: &Session) -> Result<(), CliError> {
     for (mechanism, change) in changes {
-        let doing = format!("changing the password of {user}");
+        let verb = if matches!(change, ConfigChange::Set(_)) { "changing" } else { "removing" };
+        let doing = format!("{verb} the password of {user}");
         let ConfigChange::Set(value) = change else {
             session.request(doing, session.client.remove_password(user.clone(), mechanism)).await?;
             continue;

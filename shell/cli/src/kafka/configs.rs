@@ -77,7 +77,8 @@ async fn run(given: &Arguments, session: &Session) -> Result<(), CliError> {
             let (resource, changes) = (kind.2(Text::from(name)), changes(given)?);
             crate::commands::topic::internal::confirm_settings(session, &resource, &changes, false).await?;
             let request = session.client.alter_configs(resource, changes, false);
-            session.request(format!("altering the configuration of {} `{name}`", kind.1), request).await?;
+            let shown = if name.is_empty() { "<default>" } else { name };
+            session.request(format!("altering the configuration of {} `{shown}`", kind.1), request).await?;
         }
         (None, Some(about)) if given.has("describe") => return clients::describe(&about, session).await,
         (None, Some(about)) => clients::alter(given, &about, session).await?,

@@ -41,20 +41,20 @@ impl Features {
                     let hint = suggestion.map_or(String::new(), |suggestion| format!(": did you mean `{suggestion}`?"));
                     return Err(CliError::missing(format!("unknown feature `{name}`{hint}")));
                 }
-                let level = level
-                    .parse()
-                    .map_err(|_| CliError::usage(format!("{name}={level}: the level must be an integer")))?;
-                levels.push((Text::from(name.as_str()), level));
+                let why =
+                    format!("{name}={level}: the level must be an integer, as `vltava cluster features` shows it");
+                levels.push((Text::from(name.as_str()), level.parse().map_err(|_| CliError::usage(why))?));
             }
             let change = match (self.upgrade.is_empty(), self.r#unsafe) {
                 (false, _) => FeatureChange::Upgrade,
                 (true, false) => FeatureChange::SafeDowngrade,
                 (true, true) => FeatureChange::UnsafeDowngrade,
             };
+            let wanted = Vec::from_iter(levels.iter().map(|(name, level)| format!("{name} to {level}"))).join(", ");
             let request = session.client.update_features(levels, change, self.mode.dry_run);
             session.request("changing features", request).await?;
             if self.mode.dry_run {
-                return session.report_change(self.mode, ["change", "changed"], "these features", json!({}));
+                return session.report_change(self.mode, ["change", "changed"], &wanted, json!({}));
             }
             known = describe().await?;
         }
