@@ -63,6 +63,19 @@ pub(crate) struct Claimed {
     illegible_bytes: usize,
 }
 
+impl Claimed {
+    /// Whether the headers reach beyond `offsets` by at most `excess_max`, going by all their record counts or by the last one's offsets.
+    pub fn exceeds(&self, offsets: Range<Offset>, excess_max: i64) -> bool {
+        let is_excess = |excess: i64| (1..=excess_max).contains(&excess);
+        let by_count = is_excess(self.records - offsets.end.minus(offsets.start));
+        // A damaged base offset can have any value.
+        let end_of = |last: Found| last.header.base_offset.0.saturating_add(last.header.record_count.into());
+        let by_last = self.last.is_some_and(|last| is_excess(end_of(last).saturating_sub(offsets.end.0)));
+        types::mark!("last-damaged-header-shows-lowered-batch", by_last && !by_count);
+        by_count || by_last
+    }
+}
+
 pub(crate) struct Walk<'a, F> {
     file: &'a F,
     length: u32,
@@ -197,7 +210,7 @@ impl<'a, F: DiskFile> Walk<'a, F> {
             let header = header.filter(|it| it.record_count > 0 && !it.lacks_records());
             if header.is_some() || position as usize == covered_to {
                 claimed.crcs.drain(..claimed.crcs.len().saturating_sub(CRCS_MAX - 1));
-                claimed.crcs.extend(Header::parse_damaged(self.read(position, HEADER_BYTES)).map(|it| it.crc));
+                claimed.crcs.extend(self.damaged_header_at(position).map(|it| it.crc));
             }
             let Some(header) = header else { continue };
             claimed.illegible_bytes += self.illegible_bytes(claimed.last, covered_to, position);
@@ -240,6 +253,11 @@ impl<'a, F: DiskFile> Walk<'a, F> {
             return Err("a batch extends beyond the end of the file".to_owned());
         }
         Ok(Found { position, header })
+    }
+
+    /// The fields at `position`, whatever their values.
+    pub fn damaged_header_at(&mut self, position: u32) -> Option<Header> {
+        Header::parse_damaged(self.read(position, HEADER_BYTES))
     }
 
     /// Fails with the end of the damaged bytes.

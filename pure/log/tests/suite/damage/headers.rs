@@ -186,6 +186,9 @@ fn a_lowered_base_offset_behind_a_hole_belongs_to_the_hole() {
     for mask in [1, 2] {
         check(&[(5, VALUE, 1), (6, VALUE, 1), (7, BASE_OFFSET, mask)], "end 10 in epoch 0, holes [5..8]");
     }
+    // The hole's records cannot be counted, or the header behind the lowered batch is damaged too.
+    check(&[(1, LAST_OFFSET_DELTA, 1), (2, VALUE, 1), (3, BASE_OFFSET, 1)], "end 10 in epoch 0, holes [1..4]");
+    check(&[(2, VALUE, 1), (3, BASE_OFFSET, 1), (4, MAGIC, 1)], "end 10 in epoch 0, holes [2..5]");
 }
 
 #[test]
