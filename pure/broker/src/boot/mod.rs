@@ -139,6 +139,7 @@ pub(crate) fn boot(
         opened_shards: Arc::default(),
         follower_session_bytes: Arc::default(),
         has_lagging_shard: Arc::default(),
+        repeated_attempts: Arc::new(crate::interface::forward_attempts::RepeatedAttempts::new()),
         cleaner_schedule: Default::default(),
         id: owner.node_id,
         cluster_id: owner.cluster_id.clone(),

@@ -12,6 +12,7 @@ pub(crate) mod condition;
 pub(crate) mod delayed;
 pub(crate) mod diagnostics;
 pub(crate) mod fetchers;
+pub(crate) mod forward_attempts;
 pub(crate) mod inbox;
 pub(crate) mod job;
 pub(crate) mod log_swap;

@@ -64,6 +64,8 @@ pub(crate) const CLOCK_TAG: u32 = 10_003;
 pub(crate) const METADATA_OFFSET_TAG: u32 = 10_004;
 /// The empty tagged field of a Fetch partition with which a follower says that consumers read from it. Apache Kafka ignores it.
 pub(crate) const CONSUMERS_TAG: u32 = 10_005;
+/// The tagged field of Envelope with its `forward_attempts::Attempt`. Apache Kafka and older releases ignore it.
+pub(crate) const ATTEMPT_TAG: u32 = 10_006;
 /// The empty tagged field of ListOffsets with which a broker asks a leader to upload its records first. Older releases ignore it.
 pub(crate) const UPLOAD_TAG: u32 = 10_010;
 /// The tagged field of ApiVersions that the response repeats. Apache Kafka and older releases ignore it.

@@ -5,6 +5,7 @@
 //! changes.
 
 use crate::context::{Context, Deadline};
+use crate::interface::forward_attempts::Attempt;
 use crate::requests::{Request, SlotId};
 use bytes::Bytes;
 use metadata::upgrade::{self, Capability};
@@ -24,6 +25,7 @@ pub(crate) struct Forwarding {
     pub slot: SlotId,
     pub frame: Bytes,
     pub until: Instant,
+    pub attempt: Attempt,
     pub remainder: Option<Remainder>,
 }
 

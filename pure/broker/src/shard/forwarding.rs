@@ -2,7 +2,8 @@
 //! failover, a request is sent to the successor.
 
 use crate::interface::Frame;
-use crate::interface::rpc::{Rpc, RpcChannel, RpcError};
+use crate::interface::forward_attempts::Attempt;
+use crate::interface::rpc::{ATTEMPT_TAG, Rpc, RpcChannel, RpcError};
 use crate::requests::connections::RetainedRequest;
 use crate::requests::forwarding::{CONTROLLER_WAIT_MS, Forwarding, Remainder, Route, is_premature, required_by};
 use crate::requests::{SlotId, with_length};
@@ -23,10 +24,11 @@ impl Shard {
             let (request, body) = (self.api.open)(slot, frame.clone()).ok()?;
             Remainder::of_legacy(&request, body)
         });
-        self.try_forward(Forwarding { slot, frame, until, remainder });
+        let attempt = Attempt::first(self.context.node.id, self.context.now.at);
+        self.try_forward(Forwarding { slot, frame, until, attempt, remainder });
     }
 
-    fn try_forward(&mut self, forwarding: Forwarding) {
+    fn try_forward(&mut self, mut forwarding: Forwarding) {
         // An older controller does not serve these requests at all, so this node refuses them itself.
         let is_gated = required_by(&forwarding.frame).is_some_and(|needed| self.context.image.require(needed).is_err());
         if is_gated || self.context.now.at >= forwarding.until {
@@ -41,12 +43,14 @@ impl Shard {
         let Some(to) = self.membership.controller_address() else {
             return self.forwardings.try_later(&mut self.context, forwarding);
         };
-        let request = EnvelopeRequest {
+        let mut request = EnvelopeRequest {
             request_data: forwarding.remainder.as_ref().map_or(&forwarding.frame, |it| &it.frame).clone(),
             request_principal: self.connections.client_principal(forwarding.slot.connection),
             client_host_address: self.connections.client_address(forwarding.slot.connection),
             ..Default::default()
         };
+        request.unknown_tagged_fields.push(ATTEMPT_TAG, Bytes::copy_from_slice(&forwarding.attempt.0.to_be_bytes()));
+        forwarding.attempt = forwarding.attempt.next();
         let rpc =
             Rpc { to: &to, channel: RpcChannel::Forward, version: VERSION, request: &request, timeout_ms: TIMEOUT_MS };
         self.send_rpc(&rpc, move |shard, result| shard.forwarded(forwarding, result));
