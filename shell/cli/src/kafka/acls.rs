@@ -158,18 +158,6 @@ fn check_operations(resource: AclResource, operations: &[AclOperation]) -> Resul
     Err(CliError::usage(format!("ResourceType {} only supports operations {supported}", resource.name())))
 }
 
-fn rule((resource, name, _): &Chosen, pattern: AclPattern, (principal, host, operation, permission): &Entry) -> Acl {
-    Acl {
-        resource: *resource,
-        name: name.clone(),
-        pattern,
-        principal: principal.clone(),
-        host: host.clone(),
-        operation: *operation,
-        permission: *permission,
-    }
-}
-
 fn pattern_text(acl: &Acl) -> String {
     let (resource, name, pattern) = (acl.resource.name(), printable(&acl.name), acl.pattern.name());
     format!("ResourcePattern(resourceType={resource}, name={name}, patternType={pattern})")
@@ -203,9 +191,11 @@ async fn add(given: &Arguments, session: &Session) -> Result<(), CliError> {
         if entries.is_empty() {
             return Err(CliError::usage("--add needs --allow-principal or --deny-principal"));
         }
-        let pattern = if chosen.0 == AclResource::Cluster { AclPattern::Literal } else { requested };
-        let existing = session.request("listing ACLs", session.client.acls(filter(chosen.clone()))).await?;
-        for acl in entries.iter().map(|entry| rule(&chosen, pattern, entry)) {
+        let (resource, name) = (chosen.0, chosen.1.clone());
+        let pattern = if resource == AclResource::Cluster { AclPattern::Literal } else { requested };
+        let existing = session.request("listing ACLs", session.client.acls(filter(chosen))).await?;
+        for (principal, host, operation, permission) in entries {
+            let acl = Acl { resource, name: name.clone(), pattern, principal, host, operation, permission };
             if existing.contains(&acl) {
                 write_out(format!(
                     "Acl (pattern={}, entry={}) already exists.\n",
@@ -261,8 +251,7 @@ async fn remove(given: &Arguments, session: &Session) -> Result<(), CliError> {
 }
 
 async fn list(given: &Arguments, session: &Session) -> Result<(), CliError> {
-    let chosen = chosen(given)?;
-    let mut filters: Vec<AclFilter> = chosen.into_iter().map(filter).collect();
+    let mut filters: Vec<AclFilter> = chosen(given)?.into_iter().map(filter).collect();
     if filters.is_empty() {
         filters.push(AclFilter::default());
     }

@@ -3,7 +3,7 @@
 use super::configs::{Entity, changes};
 use crate::commands::quota::LIMITS;
 use crate::commands::user::MECHANISMS;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use terminal::error::CliError;
 use terminal::kafka::arguments::Arguments;
 use terminal::kafka::output::{java_float, joined, say};
@@ -93,13 +93,12 @@ pub async fn alter(given: &Arguments, about: &About, session: &Session) -> Resul
         return Err(CliError::usage("change a user's quotas and SCRAM credentials in separate commands"));
     }
     match entity.get("user").filter(|_| !passwords.is_empty()) {
-        None => alter_quotas(&entity, quotas, session).await?,
-        Some(Some(user)) => alter_passwords(user, &passwords, session).await?,
+        None => alter_quotas(&entity, quotas, session).await,
+        Some(Some(user)) => alter_passwords(user, &passwords, session).await,
         Some(None) => {
-            return Err(CliError::usage("SCRAM credentials need a user name, not --entity-default or --user-defaults"));
+            Err(CliError::usage("SCRAM credentials need a user name, not --entity-default or --user-defaults"))
         }
     }
-    Ok(())
 }
 
 async fn alter_quotas(
@@ -117,12 +116,11 @@ async fn alter_quotas(
         };
         limits.insert(name, value);
     }
-    let removed: BTreeSet<&Text> = limits.iter().filter(|(_, value)| value.is_none()).map(|(name, _)| name).collect();
-    if !removed.is_empty() {
+    if limits.values().any(Option::is_none) {
         let known = session.request("describing quotas", session.client.quotas()).await?;
         let known = known.into_iter().find(|(known, _)| known == entity).map(|(_, limits)| limits).unwrap_or_default();
-        let unknown: Vec<&str> =
-            removed.iter().filter(|name| !known.contains_key(**name)).map(|name| name.as_str()).collect();
+        let unknown = limits.iter().filter(|(name, value)| value.is_none() && !known.contains_key(*name));
+        let unknown: Vec<&str> = unknown.map(|(name, _)| name.as_str()).collect();
         if !unknown.is_empty() {
             return Err(CliError::failed(format!("Invalid config(s): {}", unknown.join(","))));
         }

@@ -39,10 +39,8 @@ pub fn partitions<T>(
     let mut partitions = BTreeMap::new();
     each_entry(given, (option, "partitions"), |entry| {
         let partition = (Text::from(field::<String>(entry, "topic")?), PartitionIndex(field(entry, "partition")?));
-        match partitions.insert(partition.clone(), read(entry)?) {
-            Some(_) => Err(format!("{} is listed twice", name(&partition))),
-            None => Ok(()),
-        }
+        let earlier = partitions.insert(partition.clone(), read(entry)?);
+        earlier.map_or(Ok(()), |_| Err(format!("{} is listed twice", name(&partition))))
     })?;
     Ok(partitions)
 }

@@ -55,11 +55,8 @@ pub fn default_levels(release: i16) -> impl Iterator<Item = (&'static str, i16)>
 pub fn feature_level(pair: &str) -> Result<(&str, i16), CliError> {
     let invalid = || CliError::usage(format!("--feature {pair} is not NAME=LEVEL"));
     let (name, level) = pair.split_once('=').map(|(name, level)| (name.trim(), level.trim())).ok_or_else(invalid)?;
-    match level.parse() {
-        Ok(level) => Ok((name, level)),
-        Err(_) if name == METADATA_VERSION => Ok((name, release_level(level)?)),
-        Err(_) => Err(invalid()),
-    }
+    let by_release = |_| if name == METADATA_VERSION { release_level(level) } else { Err(invalid()) };
+    Ok((name, level.parse().or_else(by_release)?))
 }
 
 pub fn version_mapping(given: &Arguments) -> Result<(), CliError> {

@@ -181,8 +181,7 @@ pub fn given(session: &Session, group: Option<&str>) -> Result<ConsumerOptions, 
     }
     let mut properties = session.connection.of(CONSUMER);
     properties.extend(group.map(|id| ("group.id", id)));
-    let given = ConsumerConfig::from_map(properties);
-    Ok(given.map_err(session.context("reading client properties"))?.options)
+    Ok(ConsumerConfig::from_map(properties).map_err(session.context("reading client properties"))?.options)
 }
 
 impl Consume {
@@ -369,12 +368,11 @@ impl ConsumeLoop<'_> {
     async fn run(&mut self, topics: &[Topic]) -> Result<(), CliError> {
         let mut total = None;
         if self.command.group.is_some() {
-            let doing = self.session.context("joining the group");
             let subscribed = match &self.command.matching {
                 Some(pattern) => self.consumer.subscribe_pattern(pattern).await,
                 None => self.consumer.subscribe(topics.iter().map(|topic| topic.name.clone())).await,
             };
-            subscribed.map_err(doing)?;
+            subscribed.map_err(self.session.context("joining the group"))?;
         } else {
             let partitions: Vec<(i32, i32)> = self.command.partition.iter().map(|number| (*number, *number)).collect();
             let mut topic_partitions = Vec::new();
@@ -393,9 +391,8 @@ impl ConsumeLoop<'_> {
                 u64::try_from(self.ends.get(partition)?.minus(*start)).ok()
             };
             total = self.command.exit_at_end.then(|| starts.iter().filter_map(left).sum());
-            let doing = self.session.context("consuming");
             let starts = starts.into_iter().map(|(partition, start)| (partition, Some(start)));
-            self.consumer.assign(starts).await.map_err(doing)?;
+            self.consumer.assign(starts).await.map_err(self.session.context("consuming"))?;
         }
         if !std::io::stdout().is_terminal() {
             self.bar = self.session.bar(self.command.max_messages.or(total), Unit::Items);

@@ -188,12 +188,6 @@ impl List {
     }
 }
 
-fn no_operation_error() -> CliError {
-    CliError::usage(
-        "no operation specified: use --produce, --consume, --group, --transaction, --manage or --everything",
-    )
-}
-
 /// Reports the change, or the dry run, with its ACLs.
 fn report(session: &Session, mode: DryRun, [verb, done]: [&str; 2], rules: &[Rule]) -> Result<(), CliError> {
     let head = if mode.dry_run { format!("would {verb}") } else { done.to_owned() };
@@ -206,7 +200,9 @@ async fn add(session: &Session, change: &Change, permission: AclPermission) -> R
     let Change { user, operations, mode } = change;
     let rules = Vec::from_iter(operations.rules(user, permission));
     if rules.is_empty() {
-        return Err(no_operation_error());
+        return Err(CliError::usage(
+            "no operation specified: use --produce, --consume, --group, --transaction, --manage or --everything",
+        ));
     }
     if mode.dry_run {
         // A dry run should also fail if the cluster has no authorizer.

@@ -118,23 +118,12 @@ async fn offsets(session: &Session, group: GroupDescription, is_verbose: bool) -
     partitions
         .sort_by_key(|(_, _, member)| std::cmp::Reverse(member.map(|member| (member.assignment.len(), &member.id))));
     let mut rows = Vec::new();
-    for (partition, [committed, end, _], member) in partitions {
+    for (partition @ (topic, index), [committed, end, _], member) in partitions {
         let lag = end.zip(committed).map(|(end, committed)| end.saturating_sub(committed));
         let numbers = [epochs.get(partition).map(|epoch| i64::from(epoch.0)), committed, end, lag];
         let [epoch, committed, end, lag] = numbers.map(or_dash);
         let [id, host, client] = member.map_or(["-"; 3], |member| [&member.id, &member.host, &member.client_id]);
-        rows.push(row([
-            &progress.group.id,
-            &partition.0,
-            &partition.1,
-            &epoch,
-            &committed,
-            &end,
-            &lag,
-            &id,
-            &host,
-            &client,
-        ]));
+        rows.push(row([&progress.group.id, topic, index, &epoch, &committed, &end, &lag, &id, &host, &client]));
     }
     let layout = [
         ("GROUP", Some(15)),

@@ -140,19 +140,11 @@ async fn offsets(session: &Session, group: GroupDescription, is_verbose: bool) -
         session.client.list_offsets(uncommitted.map(|(partition, ..)| (*partition).clone()), OffsetAt::Earliest);
     let starts = session.request("listing offsets", starts).await?;
     let mut rows = Vec::new();
-    for (partition, [committed, end, _], _) in assigned {
+    for (partition @ (topic, index), [committed, end, _], _) in assigned {
         let from = committed.or_else(|| Some((*starts.get(partition)?)?.0));
         let [committed, end, lag] =
             [committed, end, end.zip(from).map(|(end, from)| end.saturating_sub(from))].map(or_dash);
-        rows.push(row([
-            &progress.group.id,
-            &partition.0,
-            &partition.1,
-            &committed,
-            &or_dash(epochs.get(partition)),
-            &end,
-            &lag,
-        ]));
+        rows.push(row([&progress.group.id, topic, index, &committed, &or_dash(epochs.get(partition)), &end, &lag]));
     }
     let layout = [
         ("GROUP", Some(15)),
@@ -176,8 +168,7 @@ async fn delete(given: &Arguments, session: &Session, names: &BTreeSet<String>) 
             orphaned.extend(given.has("delete-all-internal-topics").then(|| (name, internal_topics(&group))));
             Ok(())
         };
-        let result = deletion.await;
-        results.push((name, result));
+        results.push((name, deletion.await));
     }
     orphaned.retain(|(_, topics)| !topics.is_empty());
     // Before any output: a closed pipe ends the process.
