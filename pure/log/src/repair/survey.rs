@@ -418,7 +418,8 @@ impl<D: Disk> Surveyor<'_, D> {
         let hole = self.open_hole(segment).map(|hole| (hole.bytes.clone(), hole.offsets.start));
         // The offsets that a lowered batch takes from the hole are missing behind it.
         if let Some((bytes, start)) = hole.filter(|_| !self.audit.evidence.is_only_replica)
-            && let Some(next) = walk.damaged_header_at(found.end()).filter(|next| next.base_offset > end)
+            && let Some(next) =
+                walk.damaged_header_at(found.end()).filter(|it| (end.next()..reach(segment)).contains(&it.base_offset))
             && walk.claimed(bytes).exceeds(start..base_offset, next.base_offset.minus(end))
         {
             return Some(format!("the base offset {base_offset} of a batch leaves no room for the damaged ones"));

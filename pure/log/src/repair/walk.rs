@@ -69,8 +69,8 @@ impl Claimed {
         let is_excess = |excess: i64| (1..=excess_max).contains(&excess);
         let by_count = is_excess(self.records - offsets.end.minus(offsets.start));
         // A damaged base offset can have any value.
-        let end_of = |last: Found| last.header.base_offset.0.saturating_add(last.header.record_count.into());
-        let by_last = self.last.is_some_and(|last| is_excess(end_of(last).saturating_sub(offsets.end.0)));
+        let last = self.last.map(|it| it.header).filter(|it| (offsets.start..=offsets.end).contains(&it.base_offset));
+        let by_last = last.is_some_and(|it| is_excess(it.next_offset().minus(offsets.end)));
         types::mark!("last-damaged-header-shows-lowered-batch", by_last && !by_count);
         by_count || by_last
     }

@@ -189,6 +189,8 @@ fn a_lowered_base_offset_behind_a_hole_belongs_to_the_hole() {
     // The hole's records cannot be counted, or the header behind the lowered batch is damaged too.
     check(&[(1, LAST_OFFSET_DELTA, 1), (2, VALUE, 1), (3, BASE_OFFSET, 1)], "end 10 in epoch 0, holes [1..4]");
     check(&[(2, VALUE, 1), (3, BASE_OFFSET, 1), (4, MAGIC, 1)], "end 10 in epoch 0, holes [2..5]");
+    // Raised base offsets on both sides say nothing about an intact batch.
+    check(&[(2, VALUE, 1), (2, BASE_OFFSET, 4), (4, BASE_OFFSET, 8)], "end 10 in epoch 0, holes [2..3, 4..5]");
 }
 
 #[test]
