@@ -65,6 +65,7 @@ const JUDGEMENT_MS: u64 = 2_000;
 pub(crate) fn pending_waits_ms(context: &Context, policy: &Policy) -> Range<u64> {
     let lag_max_ms = context.settings.unsigned(setting!("replica.lag.time.max.ms"));
     let judged_ms = policy.timeout_ms.saturating_add(policy.timeout_ms / 4 + JUDGEMENT_MS);
-    let is_soon = policy.is_enabled && judged_ms.saturating_sub(lag_max_ms) <= SHRINK_DELAY_MS_MAX;
-    if is_soon { lag_max_ms / 4..judged_ms } else { 0..0 }
+    let latest_ms = lag_max_ms.saturating_add(SHRINK_DELAY_MS_MAX);
+    let is_soon = policy.is_enabled && policy.timeout_ms.saturating_add(JUDGEMENT_MS) <= latest_ms;
+    if is_soon { lag_max_ms / 4..judged_ms.min(latest_ms) } else { 0..0 }
 }

@@ -135,9 +135,8 @@ impl Replicas {
             Some(it) => it.plan.attempts + u32::from(!it.is_unrepaired() && !is_excused),
             None => relapses.map_or(0, |(_, count)| *count),
         };
-        let leader_epoch = state.map_or(LeaderEpoch::NONE, |state| state.leader_epoch);
         let repair = Box::new(Repair {
-            plan: Plan::new(origin, now, leader_epoch, attempts),
+            plan: Plan::new(origin, now, state.map_or(LeaderEpoch::NONE, |it| it.leader_epoch), attempts),
             has_changed_bytes: false,
             excused: earlier.as_ref().map_or(0, |it| it.excused) + u32::from(is_excused),
             is_unservable: earlier.as_ref().is_some_and(|it| it.is_unrepaired()),
