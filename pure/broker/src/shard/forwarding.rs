@@ -24,7 +24,7 @@ impl Shard {
             let (request, body) = (self.api.open)(slot, frame.clone()).ok()?;
             Remainder::of_legacy(&request, body)
         });
-        let attempt = Attempt::first(self.context.node.id, self.context.now.at);
+        let attempt = Attempt::first(self.context.node.id, slot.connection, self.context.now.at);
         self.try_forward(Forwarding { slot, frame, until, attempt, remainder });
     }
 
@@ -50,7 +50,7 @@ impl Shard {
             ..Default::default()
         };
         request.unknown_tagged_fields.push(ATTEMPT_TAG, Bytes::copy_from_slice(&forwarding.attempt.0.to_be_bytes()));
-        forwarding.attempt = forwarding.attempt.next();
+        forwarding.attempt.0 += 1;
         let rpc =
             Rpc { to: &to, channel: RpcChannel::Forward, version: VERSION, request: &request, timeout_ms: TIMEOUT_MS };
         self.send_rpc(&rpc, move |shard, result| shard.forwarded(forwarding, result));
