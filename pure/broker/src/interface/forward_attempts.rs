@@ -19,6 +19,10 @@ impl Attempt {
     pub fn first(node: NodeId, client: ConnId, now: Instant) -> Attempt {
         Attempt((client.0.rotate_left(30) ^ now.0.rotate_left(10) ^ u64::from(node.0.cast_unsigned())) << COUNT_BITS)
     }
+
+    pub fn next(self) -> Attempt {
+        Attempt(self.0 + 1)
+    }
 }
 
 /// Shared by the shards, because each attempt has its own connection.

@@ -50,7 +50,7 @@ impl Shard {
             ..Default::default()
         };
         request.unknown_tagged_fields.push(ATTEMPT_TAG, Bytes::copy_from_slice(&forwarding.attempt.0.to_be_bytes()));
-        forwarding.attempt.0 += 1;
+        forwarding.attempt = forwarding.attempt.next();
         let rpc =
             Rpc { to: &to, channel: RpcChannel::Forward, version: VERSION, request: &request, timeout_ms: TIMEOUT_MS };
         self.send_rpc(&rpc, move |shard, result| shard.forwarded(forwarding, result));

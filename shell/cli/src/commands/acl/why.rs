@@ -3,11 +3,11 @@
 use super::{host, operation, table};
 use clap::Args;
 use operations::acl::{self as acl_rules, Explanation, explain};
-use serde_json::json;
+use serde_json::{Value, json};
 use server::acl;
 use terminal::error::CliError;
 use terminal::session::Session;
-use vltava_client::{AclOperation, AclResource, Text};
+use vltava_client::{Acl as Rule, AclOperation, AclResource, Text};
 
 /// Check whether an operation is authorized, and by which ACL.
 #[derive(Debug, Args)]
@@ -71,11 +71,14 @@ impl Why {
         let access =
             acl_rules::Access { user: &self.user, host: self.host.as_deref(), operation, resource, name: &name };
         let Explanation { allowed, why, rule, has_authorizer } = explain(session, &access).await?;
-        let rule = rule.map(|rule| table([&rule]).json()[0].clone());
         let json = || match has_authorizer {
-            true => json!({ "allowed": allowed, "why": why, "rule": rule }),
+            true => json!({ "allowed": allowed, "why": why, "rule": rule.as_ref().map(as_json) }),
             false => json!({ "allowed": allowed, "why": why }),
         };
         session.print(json, || format!("{}: {why}\n", if allowed { "yes" } else { "no" }))
     }
+}
+
+fn as_json(rule: &Rule) -> Value {
+    table([rule]).json()[0].clone()
 }
