@@ -49,5 +49,5 @@ pub use header::{
 };
 pub use record::{Headers, Record};
 pub use records::{Records, records, shared_records};
-pub use scan::{first_at, plain_bytes};
+pub use scan::{first_at, largest_from, plain_bytes};
 pub use validate::{Batch, Inspected, Rules, inspect, validate, validate_inspected};

@@ -198,6 +198,17 @@ pub fn first_at(batch: &[u8], timestamp: Timestamp, start: Offset) -> Result<Opt
     Ok(found)
 }
 
+/// The largest timestamp of the records from `start` on, in one whole batch.
+pub fn largest_from(batch: &[u8], start: Offset) -> Result<Option<Timestamp>, Invalid> {
+    let ((header, body), mut largest) = (Header::split(batch)?, None);
+    scan(&header, body, |record| {
+        let is_retained = header.base_offset.plus(i64::from(record.offset_delta)) >= start;
+        largest = largest.max(is_retained.then_some(record.timestamp));
+        ControlFlow::Continue(())
+    })?;
+    Ok(largest)
+}
+
 /// Scans every record of one complete batch, and returns their uncompressed size.
 pub fn plain_bytes(batch: &[u8]) -> Result<u64, Invalid> {
     let (header, body) = Header::split(batch)?;

@@ -1,9 +1,12 @@
 //! Finding records by their timestamp.
 
 use crate::segment::batches::BatchReader;
+use crate::segment::scan::{Found, Scan};
 use crate::segment::{PartitionDir, log_path};
 use crate::{Disk, DiskFile, Error, Log};
-use record::{HEADER_BYTES, Header};
+use record::Header;
+use std::cmp::Reverse;
+use std::collections::BinaryHeap;
 use types::{LeaderEpoch, Offset, Timestamp};
 
 /// A record that was found by its timestamp.
@@ -40,12 +43,37 @@ impl<D: Disk> Log<D> {
 
     /// The first of the records that have the largest timestamp.
     pub fn max_timestamp(&mut self) -> Result<Option<Dated>, Error> {
-        let first = self.segment_of(self.start);
-        // On a tie, the earliest segment wins. One with only an empty batch has a timestamp, but no record.
-        let filled = (first..self.segments.len()).rev().filter(|at| self.segments[*at].bytes as usize != HEADER_BYTES);
-        let best = filled.max_by_key(|at| self.segments[*at].max_timestamp).unwrap_or(first);
-        // Records without timestamps are all equal.
-        self.first_from(best, self.segments[best].max_timestamp)
+        // On a tie, the earliest segment wins. Records without timestamps are all equal.
+        let retained = self.segment_of(self.start)..self.segments.len();
+        let mut largest = BinaryHeap::from_iter(retained.map(|at| (self.segments[at].max_timestamp, Reverse(at))));
+        while let Some((timestamp, Reverse(at))) = largest.pop() {
+            if let Some(found) = self.first_from(at, timestamp)? {
+                return Ok(Some(found));
+            }
+            // The segment's timestamp is that of a deleted record or of an empty batch.
+            largest.extend(self.largest_below(at, timestamp)?.map(|lower| (lower, Reverse(at))));
+        }
+        Ok(None)
+    }
+
+    /// The largest timestamp below `bound` among the retained records of segment `at`.
+    fn largest_below(&mut self, at: usize, bound: Timestamp) -> Result<Option<Timestamp>, Error> {
+        if self.segments[at].bytes == 0 {
+            return Ok(None);
+        }
+        let (file, segment, mut largest) = (self.file(at)?, &self.segments[at], None);
+        let path = || log_path(PartitionDir { disk: &self.disk, path: &self.identity.folder }, segment.base);
+        let mut scan = Scan::new(&file, 0, segment.bytes).skipping(segment.damaged());
+        while let Some(Found { position, header }) = scan.next().map_err(|stop| stop.into_error(path))? {
+            let timestamp = match header.base_offset < self.start {
+                _ if header.record_count == 0 || header.next_offset() <= self.start => None,
+                true => record::largest_from(&read_batch(&file, position, &header)?, self.start)
+                    .map_err(|why| Error::Unreadable { offset: header.base_offset, why })?,
+                false => Some(header.max_timestamp),
+            };
+            largest = largest.max(timestamp.filter(|it| *it < bound));
+        }
+        Ok(largest)
     }
 
     /// As `offset_for_timestamp`, in segment `at`. Fails if a damaged record may be the first.

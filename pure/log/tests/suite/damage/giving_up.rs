@@ -220,6 +220,25 @@ fn a_segment_that_is_given_up_whole_expires_when_it_would_have() {
 }
 
 #[test]
+fn the_largest_timestamp_is_that_of_a_retained_record() {
+    let mut writer = Writer::new(1);
+    writer.update(60, 5);
+    let (checkpoint, mut files) = (writer.close(), files(&writer.disk));
+    files.remove("t-0/00000000000000000055.log").unwrap();
+    writer.log = checkpoint.give_up(&disk_with(&files));
+    for timestamps in [&[7][..], &[900, 30, 40, 20], &[35]] {
+        let mut builder = Builder::new(Template::default());
+        timestamps.iter().for_each(|it| builder.append(Timestamp(*it), None, Some(b"old"), &[]));
+        writer.append(builder.finish(), Origin::Client);
+    }
+    let largest = [0, 55, 62, 64, 66].map(|start| {
+        writer.log.discard(NOW, Span::Before(Offset(start)), Reason::DeleteRecords).unwrap();
+        writer.log.max_timestamp().unwrap().map(|it| (it.offset.0, it.timestamp.0))
+    });
+    assert_eq!(largest, [Some((54, 1054)), Some((61, 900)), Some((63, 40)), Some((65, 35)), None]);
+}
+
+#[test]
 fn retention_keeps_a_segment_whose_file_is_lost_although_the_next_one_has_expired() {
     let (mut writer, mut builder) = (Writer::new(1), Builder::new(Template::default()));
     builder.append(Timestamp(5000), None, Some(b"newest"), &[]);
