@@ -290,6 +290,15 @@ impl Lease {
         &self.budget
     }
 
+    /// Counts its bytes in another pool, even beyond that pool's limit.
+    pub fn move_to(&mut self, pool: Pool) {
+        if pool != self.pool && self.bytes > 0 {
+            self.budget.subtract(self.pool, self.bytes);
+            self.budget.add(pool, self.bytes);
+        }
+        self.pool = pool;
+    }
+
     /// Changes the size, even beyond the pool's limit.
     pub fn resize(&mut self, bytes: usize) {
         if bytes != self.bytes {
@@ -368,6 +377,17 @@ mod tests {
         drop(first);
         assert!(second.try_resize(800));
         assert_eq!((budget.used(Pool::Compaction), budget.used(Pool::Requests)), (800, 0));
+    }
+
+    #[test]
+    fn a_moved_lease_counts_only_in_its_new_pool() {
+        let budget = Budget::new(64_000);
+        let used = || [Pool::Responses, Pool::Replication].map(|pool| budget.used(pool));
+        let mut lease = budget.charge(Pool::Responses, 5_000);
+        lease.move_to(Pool::Replication);
+        assert_eq!(used(), [0, 5_000]);
+        drop(lease);
+        assert_eq!((used(), budget.borrowed.load(Relaxed)), ([0, 0], 0));
     }
 
     #[test]
