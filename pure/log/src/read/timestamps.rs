@@ -21,8 +21,7 @@ impl<D: Disk> Log<D> {
     /// The first local record whose timestamp is `timestamp` or later.
     pub fn offset_for_timestamp(&mut self, timestamp: Timestamp) -> Result<Option<Dated>, Error> {
         for at in self.segment_of(self.start)..self.segments.len() {
-            let is_unknown = self.listed(at).bytes.is_none();
-            if (self.segments[at].max_timestamp >= timestamp || is_unknown)
+            if self.timestamp_bound(at) >= timestamp
                 && let Some(found) = self.first_from(at, timestamp)?
             {
                 return Ok(Some(found));
@@ -45,7 +44,7 @@ impl<D: Disk> Log<D> {
     pub fn max_timestamp(&mut self) -> Result<Option<Dated>, Error> {
         // On a tie, the earliest segment wins. Records without timestamps are all equal.
         let retained = self.segment_of(self.start)..self.segments.len();
-        let mut largest = BinaryHeap::from_iter(retained.map(|at| (self.segments[at].max_timestamp, Reverse(at))));
+        let mut largest = BinaryHeap::from_iter(retained.map(|at| (self.timestamp_bound(at), Reverse(at))));
         while let Some((timestamp, Reverse(at))) = largest.pop() {
             if let Some(found) = self.first_from(at, timestamp)? {
                 return Ok(Some(found));
@@ -56,17 +55,22 @@ impl<D: Disk> Log<D> {
         Ok(None)
     }
 
+    /// No record of segment `at` has a larger timestamp. A damaged segment that the segment list lacks may have any.
+    fn timestamp_bound(&self, at: usize) -> Timestamp {
+        if self.listed(at).bytes.is_none() { Timestamp(i64::MAX) } else { self.segments[at].max_timestamp }
+    }
+
     /// The largest timestamp below `bound` among the retained records of segment `at`.
     fn largest_below(&mut self, at: usize, bound: Timestamp) -> Result<Option<Timestamp>, Error> {
-        if self.segments[at].bytes == 0 {
-            return Ok(None);
-        }
+        let dir = PartitionDir { disk: &self.disk, path: &self.identity.folder };
+        let start = self.segments[at].base.max(self.start);
+        let Some(first) = self.segments[at].find(dir, start)? else { return Ok(None) };
         let (file, segment, mut largest) = (self.file(at)?, &self.segments[at], None);
         let path = || log_path(PartitionDir { disk: &self.disk, path: &self.identity.folder }, segment.base);
-        let mut scan = Scan::new(&file, 0, segment.bytes).skipping(segment.damaged());
+        let mut scan = Scan::new(&file, first.position, segment.bytes).skipping(segment.damaged());
         while let Some(Found { position, header }) = scan.next().map_err(|stop| stop.into_error(path))? {
             let timestamp = match header.base_offset < self.start {
-                _ if header.record_count == 0 || header.next_offset() <= self.start => None,
+                _ if header.record_count == 0 => None,
                 true => record::largest_from(&read_batch(&file, position, &header)?, self.start)
                     .map_err(|why| Error::Unreadable { offset: header.base_offset, why })?,
                 false => Some(header.max_timestamp),

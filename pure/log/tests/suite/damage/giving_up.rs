@@ -239,6 +239,16 @@ fn the_largest_timestamp_is_that_of_a_retained_record() {
 }
 
 #[test]
+fn the_largest_timestamp_is_unknown_while_an_unlisted_segment_is_lost() {
+    let mut writer = Writer::new(1);
+    writer.update(40, 5);
+    let (checkpoint, mut files) = (Checkpoint { list: SegmentList::default(), ..writer.close() }, files(&writer.disk));
+    files.remove("t-0/00000000000000000011.log").unwrap();
+    let mut log = checkpoint.serve(&disk_with(&files), Trust::Stopped).unwrap();
+    assert!(log.max_timestamp().is_err_and(|error| !error.is_fatal()));
+}
+
+#[test]
 fn retention_keeps_a_segment_whose_file_is_lost_although_the_next_one_has_expired() {
     let (mut writer, mut builder) = (Writer::new(1), Builder::new(Template::default()));
     builder.append(Timestamp(5000), None, Some(b"newest"), &[]);
