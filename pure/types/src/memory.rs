@@ -290,13 +290,13 @@ impl Lease {
         &self.budget
     }
 
-    /// Counts its bytes in another pool, even beyond that pool's limit.
-    pub fn move_to(&mut self, pool: Pool) {
-        if pool != self.pool && self.bytes > 0 {
-            self.budget.subtract(self.pool, self.bytes);
-            self.budget.add(pool, self.bytes);
+    /// As [`Lease::resize`], and counts the bytes in `pool` from now on.
+    pub fn resize_in(&mut self, pool: Pool, bytes: usize) {
+        if pool != self.pool {
+            self.resize(0);
+            self.pool = pool;
         }
-        self.pool = pool;
+        self.resize(bytes);
     }
 
     /// Changes the size, even beyond the pool's limit.
@@ -384,8 +384,8 @@ mod tests {
         let budget = Budget::new(64_000);
         let used = || [Pool::Responses, Pool::Replication].map(|pool| budget.used(pool));
         let mut lease = budget.charge(Pool::Responses, 5_000);
-        lease.move_to(Pool::Replication);
-        assert_eq!(used(), [0, 5_000]);
+        lease.resize_in(Pool::Replication, 4_000);
+        assert_eq!(used(), [0, 4_000]);
         drop(lease);
         assert_eq!((used(), budget.borrowed.load(Relaxed)), ([0, 0], 0));
     }

@@ -215,8 +215,7 @@ impl Connection {
             self.close((!is_peer_gone(&error)).then(|| format!("sending failed: {error}")));
         }
         let pool = if !outgoing.is_empty() && self.is_node(driver) { Pool::Replication } else { Pool::Responses };
-        self.unsent.borrow_mut().move_to(pool);
-        self.unsent.borrow_mut().resize(outgoing.in_memory());
+        self.unsent.borrow_mut().resize_in(pool, outgoing.in_memory());
         if !outgoing.is_empty() && driver.resources.memory.exceeds(Pool::Responses, 3) {
             driver.note_short(Pool::Responses);
         }
