@@ -276,6 +276,19 @@ fn a_decommission_moves_replicas_to_a_broker_whose_own_was_just_cancelled() {
 }
 
 #[test]
+fn a_blocked_decommission_notices_a_remedy_long_before_the_next_interval() {
+    let mut brokers = start(1, 0, &[("vltava.balancing.interval.ms", "300000")]);
+    configure(&mut brokers, DECOMMISSIONED, "3");
+    brokers.sleep_ms(7000);
+    let has_obstacle = |brokers: &mut Brokers| plan(brokers).obstacles.iter().any(|it| it.contains("t-0"));
+    assert!(has_obstacle(&mut brokers), "{:?}", plan(&mut brokers));
+    let request = message!(DeleteTopicsRequest { topic_names: vec!["t".into()], timeout_ms: 5000 });
+    assert_eq!(brokers.exchange(1, 5, &request).responses[0].error_code, ErrorCode::NONE);
+    brokers.sleep_ms(7000);
+    assert!(!has_obstacle(&mut brokers), "{:?}", plan(&mut brokers));
+}
+
+#[test]
 fn a_move_to_a_broker_that_is_lost_goes_to_another() {
     let mut brokers = start(1, 2, &[("vltava.balancing.bytes.per.second", "1000")]);
     configure(&mut brokers, DECOMMISSIONED, "3");
