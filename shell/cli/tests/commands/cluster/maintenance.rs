@@ -1,8 +1,9 @@
 //! Maintenance and degraded brokers, on clusters of real processes.
 
 use super::cordons::{brokers, three_brokers};
-use super::upgrade::{assert_output, await_output};
+use super::upgrade::{assert_output, await_output, node};
 use crate::world::World;
+use std::os::unix::fs::FileExt;
 
 fn start() -> World {
     let world = three_brokers("");
@@ -77,4 +78,18 @@ fn maintenance_is_refused_with_its_cause() {
     assert_output(&world, "broker maintenance start 1 --allow-downtime", "may be stopped");
     let old = World::with(&["--set", "vltava.version.max=4"]);
     assert_output(&old, "broker maintenance start 1 --allow-downtime", "use `vltava broker can-stop 1`");
+}
+
+#[test]
+fn a_node_with_a_damaged_only_replica_may_stop_with_downtime() {
+    let world = World::of_files(&[&node(0, "broker,controller", "0@127.0.0.1:PORT0", "")]);
+    await_output(&world, "topic create a --config segment.bytes=1048576", "created");
+    let records = ("x".repeat(999) + "\n").repeat(3000);
+    assert!(world.feed("produce a -X batch.size=16384", records.as_bytes()).status.success());
+    let segment = std::fs::File::options().write(true).open(world.file("0/a-0/00000000000000000000.log"));
+    segment.and_then(|file| file.write_all_at(b"damage", 500)).expect("the segment exists");
+    await_output(&world, "broker scrub a", "is damaged");
+    await_output(&world, "broker can-stop 0", "has no other copy");
+    assert_output(&world, "broker can-stop 0", "use --allow-downtime");
+    assert_output(&world, "broker can-stop 0 --wait --allow-downtime", "node 0 may be stopped");
 }
