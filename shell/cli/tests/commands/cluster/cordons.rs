@@ -1,7 +1,7 @@
 //! Cordons, drains and the removal of a dead broker, on clusters of real processes.
 
 use super::upgrade::{assert_output, await_output, node};
-use crate::world::World;
+use crate::world::{World, signal};
 use serde_json::Value;
 
 /// Broker 0 is the only voter. Broker 2 has the additional settings.
@@ -255,6 +255,24 @@ fn cancelling_removes_only_the_throttle_of_the_moves() {
     let standing = await_throttles(&world, |found| found.len() == 6 + 2);
     assert_output(&world, "cluster moves --cancel", "cancelled 0 reassignments");
     assert_eq!(throttles(&world), standing);
+}
+
+#[test]
+fn an_interrupted_command_counts_each_reassignment_once() {
+    let world = three_brokers("");
+    assert_output(&world, "topic create a --replica-assignment 0", "created");
+    assert!(world.feed("produce a", ("x".repeat(999) + "\n").repeat(3000).as_bytes()).status.success());
+    // The reassignment is its own, an earlier one, and an earlier one that it redirects.
+    for (broker, rate, planned) in [(1, 1001, "1 partition"), (1, 1002, "0 partitions"), (2, 1003, "1 partition")] {
+        let command = world.spawn(&format!("topic set-replicas a {broker} --throttle {rate}"));
+        // It handles signals before it sets the throttle.
+        let describe = format!("config describe --broker {broker} follower.replication.throttled.rate");
+        await_output(&world, &describe, &format!("={rate} "));
+        signal(&command, "INT");
+        let errors = String::from_utf8(command.wait_with_output().expect("it is running").stderr).expect("it is text");
+        let expected = format!("interrupted: 0 of {planned} moved, and 1 reassignment continues in the background");
+        assert!(errors.contains(&expected), "{errors}");
+    }
 }
 
 #[test]
