@@ -11,7 +11,7 @@ use serde_json::json;
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 use terminal::error::{CliError, Kind};
-use terminal::output::{print, some};
+use terminal::output::{joined, print, some};
 use terminal::session::Session;
 use terminal::table::{Table, printable};
 use vltava_client::NodeId;
@@ -112,7 +112,8 @@ async fn check_stops(session: &Session, inventory: &Inventory) -> Result<Vec<Rea
 impl Report {
     fn outcome(&self) -> Result<(), CliError> {
         let (id, Assessment { verdict, reasons, .. }) = (self.deciding, &self.assessments[&self.deciding]);
-        let reasons = printable(&reasons.join("; "));
+        // A broker's reason may consist of whole sentences.
+        let reasons = printable(&joined(reasons.iter().map(|reason| reason.trim_end_matches('.')), "; "));
         match verdict {
             Verdict::Safe => Ok(()),
             Verdict::Unknown => {
@@ -137,16 +138,18 @@ impl Report {
         };
         let rollback = rollback(&self.inventory);
         let Rollback { is_possible, kafka_releases, notes } = &rollback;
-        let report = json!({
-            "result": self.assessments[&self.deciding].verdict.name(),
-            "active_controller": leader,
-            "nodes": nodes.json(),
-            "rollback": { "possible": is_possible, "kafka_releases": kafka_releases, "notes": notes },
-        });
-        let leader = leader.map_or("unknown".to_owned(), |leader| leader.to_string());
-        let text =
-            format!("{nodes}\n{}active controller: {leader}\nrollback: {}\n", self.details(), describe(&rollback));
-        print(as_json, || report, || text)
+        let report = || {
+            json!({
+                "result": self.assessments[&self.deciding].verdict.name(),
+                "active_controller": leader,
+                "nodes": nodes.json(),
+                "rollback": { "possible": is_possible, "kafka_releases": kafka_releases, "notes": notes },
+            })
+        };
+        print(as_json, report, || {
+            let leader = leader.map_or("unknown".to_owned(), |leader| leader.to_string());
+            format!("{nodes}\n{}active controller: {leader}\nrollback: {}\n", self.details(), describe(&rollback))
+        })
     }
 
     fn details(&self) -> String {
@@ -170,5 +173,20 @@ fn describe(Rollback { is_possible, kafka_releases, notes }: &Rollback) -> Strin
     match releases.as_str() {
         "" => format!("{state} ({notes})"),
         _ => format!("{state} ({notes}); the feature levels permit Kafka {releases}"),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn reasons_are_joined_without_their_full_stops() {
+        let (nodes, topics, hidden_topics) = Default::default();
+        let inventory = Inventory { nodes, quorum: Quorum::ZooKeeper, topics, hidden_topics, mirrors: Ok(Vec::new()) };
+        let reasons = ["Also damaged: a-0 and 2 more.", "it is fenced"].map(str::to_owned).into();
+        let assessments = [(NodeId(1), Assessment { verdict: Verdict::Unsafe, reasons, warnings: Vec::new() })].into();
+        let refusal = Report { inventory, assessments, deciding: NodeId(1) }.outcome().expect_err("it is unsafe");
+        assert_eq!(refusal.message, "it is not safe to stop node 1: Also damaged: a-0 and 2 more; it is fenced");
     }
 }
