@@ -172,7 +172,7 @@ impl Config {
         let image = image::translate(options, environment).map_err(|problem| vec![problem])?;
         let environment = image.environment.as_slice();
         let sources::Gathered { settings: mut given, of_listeners, providers, foreign, zookeeper, file } =
-            sources::gather(options, image.settings, environment)?;
+            sources::gather(|_| true, options, image.settings, environment)?;
         let displaced = directories::displace_defaults(&mut given, environment);
         image::drop_outdated_defaults(&mut given);
         let replaced = unused::replaced_from_outside(&file, &given);
@@ -338,7 +338,7 @@ fn settings(
 
 /// Only `vltava.http.password`, for a probe that lacks the node's flags.
 pub fn http_password(options: &Options, environment: &[(String, String)]) -> Result<Option<Secret>, Vec<String>> {
-    let mut gathered = sources::gather_only(|name| name == "vltava.http.password", options, Vec::new(), environment)?;
+    let mut gathered = sources::gather(|name| name == "vltava.http.password", options, Vec::new(), environment)?;
     Ok(gathered.settings.pop().map(|given| Secret(given.value.trim().to_owned())))
 }
 

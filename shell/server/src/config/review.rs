@@ -70,7 +70,7 @@ fn review_startup(described: &[(String, Option<String>)]) -> Review {
 }
 
 fn read(given: &[RawSetting]) -> Result<(Settings, ListenerOverrides), Vec<String>> {
-    let gathered = sources::gather(&Options::default(), given.to_vec(), &[])?;
+    let gathered = sources::gather(|_| true, &Options::default(), given.to_vec(), &[])?;
     Ok((sources::parse(&gathered.settings)?, gathered.of_listeners))
 }
 

@@ -64,17 +64,8 @@ pub struct Gathered {
     pub zookeeper: Option<ZooKeeper>,
 }
 
-/// Returns the settings from all sources, or every problem found.
+/// Returns the wanted settings from all sources, or every problem found. The others are neither resolved nor checked.
 pub fn gather(
-    options: &Options,
-    of_image: Vec<RawSetting>,
-    environment: &[(String, String)],
-) -> Result<Gathered, Vec<String>> {
-    gather_only(|_| true, options, of_image, environment)
-}
-
-/// As `gather`. The other settings are neither resolved nor checked.
-pub fn gather_only(
     is_wanted: fn(&str) -> bool,
     options: &Options,
     of_image: Vec<RawSetting>,

@@ -33,7 +33,7 @@ impl StorageConfig {
         let image = image::translate(options, environment).map_err(|problem| vec![problem])?;
         let environment = image.environment.as_slice();
         let sources::Gathered { settings: mut given, zookeeper, .. } =
-            sources::gather_only(is_relevant, options, image.settings, environment)?;
+            sources::gather(is_relevant, options, image.settings, environment)?;
         let displaced = directories::displace_defaults(&mut given, environment);
         image::drop_outdated_defaults(&mut given);
         let settings = super::settings(given, environment, zookeeper.is_some())?;
