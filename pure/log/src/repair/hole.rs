@@ -79,9 +79,10 @@ impl Hole {
     /// The patch that `salvaged` yields, if its batches are this log's own (`proof`) and compaction cannot have made a
     /// difference (`filled_to`).
     ///
-    /// `first` is the hole's first offset, unless the records before it are given up.
-    pub fn accept(&self, salvaged: &Salvaged, first: Offset, survey: &Survey) -> Option<Patch> {
-        let anchor = self.anchor?;
+    /// `kept_from` is for an operator who gives up what cannot be repaired. The patch then begins at that offset, and may spoil the
+    /// rest of the hole.
+    pub fn accept(&self, salvaged: &Salvaged, kept_from: Option<Offset>, survey: &Survey) -> Option<Patch> {
+        let (anchor, first) = (self.anchor?, kept_from.unwrap_or(self.offsets.start));
         let last = Batches::new(&salvaged.records).flatten().last().map(|(header, _)| Anchor::of(&header));
         let has_diverged = salvaged.anchor.is_some_and(|it| it.epoch != anchor.epoch)
             && self.tolerates_divergence(anchor, last, survey);
@@ -92,7 +93,7 @@ impl Hole {
         };
         let proof = self.proof(source_anchor, last, survey).filter(|_| !self.neighbors.contradict(neighbors))?;
         let records = self.without_removed_head(&salvaged.records, survey).unwrap_or_else(|| salvaged.records.clone());
-        let (mut after, mut is_complete) = (first, true);
+        let (mut after, mut is_complete, mut spoils_rest) = (first, true, false);
         for batch in Batches::new(&records) {
             let (header, batch) = batch.ok()?;
             let fits = header.base_offset >= after && header.next_offset() <= self.offsets.end;
@@ -100,9 +101,11 @@ impl Hole {
                 return None;
             }
             is_complete &= header.base_offset <= after.max(survey.start) && !header.lacks_records();
+            spoils_rest |= header.delete_horizon().is_some() && !self.claims(header.crc) && kept_from.is_none();
             after = header.next_offset();
         }
-        let offer = Offer { offsets: first..after, bytes: records.len(), is_complete, is_whole: salvaged.is_whole };
+        let (bytes, is_whole) = (records.len(), salvaged.is_whole);
+        let offer = Offer { offsets: first..after, bytes, is_complete, is_whole, spoils_rest };
         let to = self.filled_to(&offer, survey).filter(|_| offer.bytes > 0)?;
         types::mark!("hole-filled-without-anchor", salvaged.anchor.is_none());
         types::mark!(
@@ -147,9 +150,12 @@ impl Hole {
     /// Whether this log had the batch's offset from the same leader. No checksum covers `leader-epoch-checkpoint`, so the
     /// summary or the damaged bytes must confirm it: a raised start of the next epoch would let a deposed leader's batch in.
     fn had_epoch_of(&self, batch: Anchor, survey: &Survey) -> bool {
-        let is_alike = |crc: &u32| (crc ^ batch.crc).count_ones() <= CRC_FLIPS_MAX;
-        survey.stored_epochs.has(batch)
-            && (survey.stored_epochs.is_undamaged(batch.offset) || self.claimed_crcs.iter().any(is_alike))
+        survey.stored_epochs.has(batch) && (survey.stored_epochs.is_undamaged(batch.offset) || self.claims(batch.crc))
+    }
+
+    /// Whether one of the damaged batches had this checksum.
+    fn claims(&self, crc: u32) -> bool {
+        self.claimed_crcs.iter().any(|claimed| (claimed ^ crc).count_ones() <= CRC_FLIPS_MAX)
     }
 
     /// The offset from which the hole remains, if the offer is acceptable.
@@ -163,7 +169,9 @@ impl Hole {
         if is_whole && offer.bytes == self.bytes.len() + self.lost_bytes && (is_last || !self.is_at_end) {
             return Some(self.offsets.end);
         }
-        let has_room = self.is_at_end || offer.bytes < self.bytes.len() && !(is_first && is_last);
+        let is_part = offer.bytes < self.bytes.len() && !(is_first && is_last);
+        types::mark!("resized-part-of-a-hole", !self.is_at_end && is_part && offer.is_complete && offer.spoils_rest);
+        let has_room = self.is_at_end || is_part && !offer.spoils_rest;
         (offer.is_complete && has_room && survey.compacted_to <= self.offsets.start).then_some(offer.offsets.end)
     }
 
@@ -186,4 +194,7 @@ struct Offer {
     is_complete: bool,
     /// They are all that the source has for the hole.
     is_whole: bool,
+    /// One has a delete horizon that the damaged batch may have lacked. That changes its size, so an intact copy of the rest of the
+    /// hole would no longer fit.
+    spoils_rest: bool,
 }

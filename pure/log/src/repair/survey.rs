@@ -211,14 +211,14 @@ impl Survey {
     /// Verifies another replica's response to `hole_after`.
     #[must_use]
     pub fn accept(&self, wanted: &Wanted, salvaged: &Salvaged) -> Option<Patch> {
-        self.holes.iter().find(|hole| hole.offsets == wanted.offsets)?.accept(salvaged, wanted.offsets.start, self)
+        self.holes.iter().find(|hole| hole.offsets == wanted.offsets)?.accept(salvaged, None, self)
     }
 
     /// As `accept`, for a response that lacks the beginning of the hole. Its patch gives that up.
     #[must_use]
     pub fn accept_remainder(&self, wanted: &Wanted, salvaged: &Salvaged) -> Option<Patch> {
         let first = Header::parse(&salvaged.records).ok()?.base_offset.max(wanted.offsets.start);
-        self.holes.iter().find(|hole| hole.offsets == wanted.offsets)?.accept(salvaged, first, self)
+        self.holes.iter().find(|hole| hole.offsets == wanted.offsets)?.accept(salvaged, Some(first), self)
     }
 
     /// The request that shows whether the leader can continue this log.
@@ -555,13 +555,12 @@ impl<D: Disk> Surveyor<'_, D> {
     /// `after` is the end of the previous intact batch of the segment, or its base offset.
     fn note(&mut self, header: &Header, after: Offset) {
         let (base, stored) = (header.base_offset, &self.survey.stored_epochs.known.all);
-        // Compaction may have removed the first batches of an epoch, or all of them. A log that was copied afterwards starts
-        // the epoch too early, so this holds only below its high watermark, where an election respects it in any case.
+        // Compaction may have removed the first batches of an epoch, or all of them. An election must see the same starts as
+        // it would without the damage.
         if let Some(last) = self.recent.last().filter(|it| it.leader_epoch < header.leader_epoch && !self.is_open())
             && stored.at(base) == Some(header.leader_epoch)
         {
-            let gap = last.next_offset()..base.min(self.survey.required_end);
-            for (epoch, start) in stored.entries().iter().filter(|(_, start)| gap.contains(start)) {
+            for (epoch, start) in stored.entries().iter().filter(|it| (last.next_offset()..base).contains(&it.1)) {
                 self.survey.epochs.assign(*epoch, *start);
             }
         }

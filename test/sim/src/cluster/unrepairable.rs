@@ -167,7 +167,7 @@ fn continues(own: &[Batch], other: &[Batch]) -> bool {
 }
 
 /// Whether `other` has other batches than `own[at]` between the offsets of its neighbors, and only compaction explains that: the
-/// batches that both have are from the same leader, and one of the two logs lacks records.
+/// batches that both have are from the same leader, and one of the two logs lacks records, or has a delete horizon that changes the size.
 fn is_compacted_differently(own: &[Batch], at: usize, other: &[Batch]) -> bool {
     let Batch { header, bytes, .. } = &own[at];
     let start = end_of(&own[..at]).max(own[0].segment_base()).max(other[0].segment_base());
@@ -176,9 +176,24 @@ fn is_compacted_differently(own: &[Batch], at: usize, other: &[Batch]) -> bool {
         Vec::from_iter(other.iter().filter(|it| it.header.next_offset() > start && it.header.base_offset < end));
     let overlaps = |it: &Header| it.base_offset < header.next_offset() && header.base_offset < it.next_offset();
     let records: i64 = between.iter().map(|it| i64::from(it.header.record_count)).sum();
+    let records_of = |it: &Header| (it.base_offset, it.next_offset(), it.record_count);
+    let is_resized = |it: &&Batch| {
+        let has_other_horizon = it.header.delete_horizon() != header.delete_horizon();
+        records_of(&it.header) == records_of(header) && has_other_horizon && it.bytes.len() != bytes.len()
+    };
+    let is_resized = between.iter().any(is_resized) && !takes_any_size(own, at);
+    let lacks_records = records.min(header.record_count.into()) < end.minus(start);
+    types::mark!("delete-horizon-prevents-repair", !lacks_records && is_resized);
     between.iter().all(|it| !overlaps(&it.header) || it.header.leader_epoch == header.leader_epoch)
-        && records.min(header.record_count.into()) < end.minus(start)
+        && (lacks_records || is_resized)
         && !between.iter().map(|it| &it.bytes).eq([bytes])
+}
+
+/// Whether a batch ends its segment, and the log has all records from there on. A copy of any size can then replace it.
+fn takes_any_size(log: &[Batch], at: usize) -> bool {
+    let is_complete =
+        |pair: &[Batch]| pair[0].header.next_offset() == pair[1].header.base_offset && !pair[1].header.lacks_records();
+    log.get(at + 1).is_none_or(|next| next.place.0 != log[at].place.0) && log[at..].windows(2).all(is_complete)
 }
 
 fn end_of(log: &[Batch]) -> Offset {

@@ -357,16 +357,36 @@ fn later_batches_show_a_raised_leader_epoch_without_an_epoch_checkpoint() {
 fn a_survey_takes_the_epochs_within_a_compaction_gap_from_the_checkpoint() {
     let epochs = [0, 0, 0, 1, 2, 2, 2, 2, 2, 2, 2, 2];
     let mut files = thinned(flipped(&epochs, &[(8, VALUE, 1)]), FIRST, &[0, 1, 6, 7, 8, 9, 10]);
-    let surveyed = |files: &Files, committed: i64| {
-        let evidence = Evidence { committed_offset: Some(Offset(committed)), ..checkpoint().evidence };
-        let stored = Checkpoint { evidence, ..checkpoint() };
-        step_with((&stored, Trust::Killed), &disk_with(files), 2, Action::Survey).epochs().to_vec()
-    };
-    let of_batches = [(LeaderEpoch(0), Offset(0)), (LeaderEpoch(2), Offset(6))];
-    assert_eq!(surveyed(&files, 5), written(&epochs).log.epochs());
-    assert_eq!(surveyed(&files, 3), of_batches);
+    let surveyed = |files: &Files| step(&disk_with(files), 2, Action::Survey).epochs().to_vec();
+    assert_eq!(surveyed(&files), written(&epochs).log.epochs());
     files.remove(EPOCH_CHECKPOINT).unwrap();
-    assert_eq!(surveyed(&files, 5), of_batches);
+    assert_eq!(surveyed(&files), [(LeaderEpoch(0), Offset(0)), (LeaderEpoch(2), Offset(6))]);
+}
+
+#[test]
+fn a_batch_that_compaction_has_resized_fills_a_part_of_a_hole_only_if_the_rest_is_given_up() {
+    let source = written(&[0; 6]);
+    let disk = disk_with(&flipped(&[0; 6], &[(2, VALUE, 1), (3, VALUE, 1)]));
+    let survey = step(&disk, 0, Action::Survey);
+    let wanted = survey.hole_after(Offset::ZERO).unwrap();
+    let intact = salvage(&source, &wanted);
+    let first = intact.records.slice(..batch_bytes(&intact.records));
+    let part = |records| Salvaged { records, is_whole: false, ..intact.clone() };
+    assert!(survey.accept(&wanted, &part(first.clone())).is_some());
+
+    let template = Template::of(&record::Header::parse(&first).unwrap(), record::Codec::None);
+    let mut builder = Builder::new(Template { delete_horizon: Some(Timestamp(1 << 40)), ..template });
+    builder.append(Timestamp(1002), Some(&2_i64.to_be_bytes()), Some(&[b'v'; 20]), &[]);
+    let resized = part(builder.finish());
+    assert!(resized.records.len() > first.len());
+    assert!(survey.accept(&wanted, &resized).is_none() && survey.accept_remainder(&wanted, &resized).is_some());
+
+    // The damaged batch had the same delete horizon.
+    let (mut files, size) = (flipped(&[0; 6], &[(3, VALUE, 1)]), first.len());
+    let segment = files.get_mut(FIRST).unwrap();
+    segment.splice(2 * size..3 * size, resized.records.iter().copied());
+    segment[2 * size + VALUE] ^= 1;
+    assert!(step(&disk_with(&files), 0, Action::Survey).accept(&wanted, &resized).is_some());
 }
 
 #[test]
