@@ -91,5 +91,5 @@ fn a_node_with_a_damaged_only_replica_may_stop_with_downtime() {
     await_output(&world, "broker scrub a", "is damaged");
     await_output(&world, "broker can-stop 0", "has no other copy");
     assert_output(&world, "broker can-stop 0", "use --allow-downtime");
-    assert_output(&world, "broker can-stop 0 --wait --allow-downtime", "node 0 may be stopped");
+    await_output(&world, "broker can-stop 0 --allow-downtime", "node 0 may be stopped");
 }
