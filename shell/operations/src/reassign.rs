@@ -72,7 +72,7 @@ impl Executor<'_> {
 
     /// Returns the throttles to remove afterwards.
     async fn set_throttle(&self, moves: &[Move]) -> Result<Option<Temporary<'_>>, OperationError> {
-        let (begin, copies) = (Temporary::begin_for(self.session, &self.live_brokers, moves), throttle::copies(moves));
+        let (begin, copies) = (Temporary::begin(self.session, &self.live_brokers), throttle::copies(moves));
         let Some(rate) = self.throttle.filter(|_| !copies.is_empty()) else {
             // An interrupted command may have left its throttle.
             let may_resume = self.throttle.is_some() || !self.ongoing.is_empty();

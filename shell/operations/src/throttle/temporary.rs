@@ -4,11 +4,10 @@
 //!
 //! Such a throttle, or one of `kafka-reassign-partitions`, is replaced and then removed, also by `cluster moves
 //! --cancel`. If any topic has a list of the operator's own, the brokers' rates may be the operator's too, so they
-//! stay. So do the lists of reassignments that the command does not wait for.
+//! stay.
 
 use super::{Copies, FOLLOWERS, LEADERS, RATES, Rate, alter, involved, lists, not_set};
 use crate::error::OperationError;
-use crate::plan::Move;
 use crate::session::AdminSession;
 use crate::text::listed;
 use std::collections::{BTreeMap, BTreeSet};
@@ -29,21 +28,8 @@ pub struct Temporary<'a> {
 }
 
 impl<'a> Temporary<'a> {
-    /// Reads the topics' throttles, and takes over those that an interrupted command has left. A reassignment that is
-    /// still in progress keeps its throttle, like a standing one.
+    /// Reads the topics' throttles, and takes over those that an interrupted command has left.
     pub async fn begin(session: &'a dyn AdminSession, live: &'a BTreeSet<NodeId>) -> Result<Self, OperationError> {
-        Temporary::begin_for(session, live, &[]).await
-    }
-
-    /// As `begin`, and also takes over the throttles in the topics of `moves`, for which the caller waits.
-    pub(crate) async fn begin_for(
-        session: &'a dyn AdminSession,
-        live: &'a BTreeSet<NodeId>,
-        moves: &[Move],
-    ) -> Result<Self, OperationError> {
-        let moving = session.request("listing reassignments", session.client().reassignments()).await?;
-        let mut kept = BTreeSet::from_iter(moving.keys().map(|(topic, _)| topic.as_str()));
-        kept.retain(|topic| moves.iter().all(|own| own.topic != *topic));
         let doing = || session.context("describing throttles");
         let overview = session.client().overview().await.map_err(doing())?;
         let topics = Vec::from_iter(overview.topics.into_iter().map(|topic| topic.name));
@@ -54,7 +40,7 @@ impl<'a> Temporary<'a> {
         for (topic, configs) in described.into_iter().filter_map(|(topic, configs)| Some((topic, configs.ok()?))) {
             let values = LISTS.map(|name| Config::value_of(&configs, name).unwrap_or_default().to_owned());
             let settings = LISTS.map(|name| (Resource::Topic(topic.clone()), name));
-            if let Some(nodes) = brokers_of_moves(&values).filter(|_| !kept.contains(topic.as_str())) {
+            if let Some(nodes) = brokers_of_moves(&values) {
                 brokers.extend(nodes);
                 throttle.restore.extend(settings.map(|setting| (setting, None)));
             } else {

@@ -39,8 +39,7 @@ impl SetReplicas {
             return Err(CliError::usage("a broker is listed twice, but can have only one replica of a partition"));
         }
         let selected = BTreeSet::from_iter(self.scope.selected_partitions(session).await?);
-        let mut snapshot = ClusterSnapshot::take_with_controller(session).await?;
-        snapshot.moving.retain(|(topic, _), _| **topic == self.scope.topic);
+        let snapshot = ClusterSnapshot::take_with_controller(session).await?;
         self.brokers.iter().try_for_each(|id| check_known(&snapshot, NodeId(*id)))?;
         let moves = self.moves(&snapshot, &selected);
         let brokers = joined(&self.brokers, ",");

@@ -37,7 +37,7 @@ impl SetReplicationFactor {
         let (topic, factor) = (session.topic(&self.topic).await?, usize::from(self.factor));
         let title = format!("set the replication factor of {} to {factor}", topic.name);
         let refuse = |reason: String| Err(CliError::failed(format!("cannot {title}: {reason}")));
-        let mut snapshot = ClusterSnapshot::take(session).await?;
+        let snapshot = ClusterSnapshot::take(session).await?;
         if let Some(names) = listed(snapshot.leaderless().iter().filter(|it| it.0 == topic.name).map(name)) {
             return refuse(format!("no leader for {names}. Start their brokers first"));
         }
@@ -50,8 +50,6 @@ impl SetReplicationFactor {
             let running = if snapshot.cordoned.is_empty() { running } else { running + " without a cordon" };
             return refuse(format!("the cluster has only {running}. Add brokers, or choose a lower factor"));
         };
-        // The planner needed the reassignments of other topics, but the command does not wait for them.
-        snapshot.moving.retain(|(moving, _), _| *moving == topic.name);
         let mut notes = notes(&snapshot);
         let configs = session.client.configs(Resource::Topic(topic.name.clone())).await.unwrap_or_default();
         let min_isr = Config::value_of(&configs, "min.insync.replicas").and_then(|it| it.parse::<usize>().ok());

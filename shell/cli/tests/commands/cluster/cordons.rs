@@ -213,29 +213,6 @@ fn a_throttle_is_removed_when_its_killed_command_is_resumed() {
 }
 
 #[test]
-fn a_command_neither_awaits_nor_unthrottles_the_moves_of_other_topics() {
-    let world = three_brokers("");
-    for topic in ["a", "b"] {
-        assert_output(&world, &format!("topic create {topic} --replica-assignment 0"), "created");
-    }
-    assert!(world.feed("produce a", ("x".repeat(999) + "\n").repeat(3000).as_bytes()).status.success());
-    let mut command = world.spawn("topic set-replicas a 1 --throttle 1kB/s");
-    await_output(&world, "cluster moves --json", "\"a\"");
-    command.kill().and_then(|()| command.wait()).expect("it is running");
-    let of_other_move = await_throttles(&world, |found| found.len() == 6 + 2 + 4);
-    for (command, result) in [
-        ("set-replicas b 2", "done: 1 partition moved\n"),
-        ("set-replicas b 2 --throttle 2kB/s", "nothing to move"),
-        ("set-replicas b 0 --throttle 2kB/s", "done: 1 partition moved\n"),
-        ("set-replication-factor b 2", "done: 1 partition moved\n"),
-    ] {
-        assert_output(&world, &format!("topic {command}"), result);
-        await_throttles(&world, |found| found == of_other_move);
-    }
-    assert_output(&world, "cluster moves --json", "\"a\"");
-}
-
-#[test]
 fn cancelling_removes_only_the_throttle_of_the_moves() {
     let world = three_brokers("");
     assert_output(&world, "topic create a --replica-assignment 0", "created");
