@@ -226,7 +226,7 @@ impl Replicas {
         found.extend(self.degraded.issues(context, self.space.is_refusing_writes(), self.table.offline()));
         found.extend(self.space.health_issue(context).filter(|_| context.me == context.node.first_data_shard()));
         found.extend(self.repair_issue(context));
-        found.extend(self.repairs.unreadable_issue(context, &self.table));
+        found.extend(self.unreadable_issue(context));
         found.extend(self.partition_memory.health_issue(context));
         found.extend(self.producer_memory.health_issue(context));
         found.extend(self.repairs.reports.health_issue(context));

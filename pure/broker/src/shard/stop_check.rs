@@ -71,6 +71,9 @@ impl Shard {
     pub(super) fn unfinished_work(&mut self) -> Vec<HealthIssue> {
         let mut issues = self.health_issues();
         issues.retain(|issue| health::has(issue.kind, Trait::DelaysStop));
+        // Only the operator can end the damage of an only replica, and restoring its files takes a restart.
+        let lasting = self.replicas.unreadable_issue(&self.context);
+        issues.iter_mut().for_each(|issue| issue.hinders = lasting.as_ref() != Some(issue));
         issues.extend(self.membership.awaits_vote(&self.context).then(awaits_vote));
         // Until it is demoted, such a broker counts as an in-sync replica and a working voter.
         let unreached =
@@ -187,21 +190,20 @@ fn cluster_reasons(context: &Context, node: NodeId, observed: &Observed) -> Vec<
 }
 
 fn local_reasons(context: &Context, outcomes: Vec<Outcome>) -> Vec<HealthIssue> {
-    let (mut unfinished, mut moving) = (BTreeSet::new(), Vec::new());
+    let (mut unfinished, mut moving) = (Vec::new(), Vec::new());
     for outcome in outcomes {
         match outcome {
-            Outcome::Health(issues) => unfinished.extend(issues.into_iter().map(|it| (it.kind, it.text))),
+            Outcome::Health(issues) => unfinished.extend(issues),
             Outcome::Load(_, samples) => moving.extend(samples.iter().filter(|it| it.is_moving).map(|it| it.partition)),
             _ => {}
         }
     }
     if !moving.is_empty() {
-        unfinished.insert((
-            "moving",
-            format!("replicas are moving between its log directories: {}", context.titles(&moving)),
-        ));
+        let text = format!("replicas are moving between its log directories: {}", context.titles(&moving));
+        unfinished.push(HealthIssue::hinders("moving", text));
     }
-    unfinished.into_iter().map(|(kind, text)| HealthIssue::hinders(kind, text)).collect()
+    unfinished.sort_by(|one, other| (one.kind, &one.text).cmp(&(other.kind, &other.text)));
+    unfinished
 }
 
 fn issue(Objection { kind, text, is_temporary }: Objection) -> HealthIssue {

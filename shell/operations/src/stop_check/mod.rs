@@ -21,8 +21,6 @@ use vltava_client::{Error, NodeId, StopReason, Topic, TopicPartition};
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(3);
 /// The kind of a reason that names offline partitions.
 const LEADERLESS: &str = "leaderless";
-/// Brokers report this damage and a repair under one kind, as temporary, so only the text tells them apart.
-const ONLY_COPY_DAMAGED: &str = ", and has no other copy.";
 
 /// Why a node should not stop.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -52,8 +50,7 @@ impl Reason {
 
 impl From<StopReason> for Reason {
     fn from(it: StopReason) -> Reason {
-        let is_temporary = it.is_temporary && !it.message.contains(ONLY_COPY_DAMAGED);
-        Reason { node: it.node, kind: it.kind, message: it.message, is_temporary }
+        Reason { node: it.node, kind: it.kind, message: it.message, is_temporary: it.is_temporary }
     }
 }
 
@@ -221,11 +218,7 @@ fn unfinished(node: NodeId, page: &str) -> Option<Vec<Reason>> {
     // A stuck shard hides the other issues.
     let objects = |kind: &str| kind == "stuck" || health::has(kind, Trait::DelaysStop);
     let issues = page.lines().filter_map(|line| line.split_once(": ")).filter(|(kind, _)| objects(kind));
-    let reason = |(kind, text): (&str, &str)| Reason {
-        is_temporary: !text.contains(ONLY_COPY_DAMAGED),
-        ..Reason::temporary(node, kind, text)
-    };
-    is_page.then(|| issues.map(reason).collect())
+    is_page.then(|| issues.map(|(kind, text)| Reason::temporary(node, kind, text)).collect())
 }
 
 async fn request_from_any(

@@ -120,11 +120,3 @@ fn a_relayed_health_page_keeps_the_objections_of_its_broker() {
     );
     assert_eq!([kinds(""), kinds("# unavailable: timed out\n")], [None, None]);
 }
-
-#[test]
-fn waiting_helps_with_a_repair_but_not_with_the_damage_of_an_only_replica() {
-    for (state, is_temporary) in [("it is being repaired", true), ("has no other copy", false)] {
-        let page = format!("ready, with warnings:\ndamaged_replicas: a-0 is damaged, and {state}. See the docs.\n");
-        assert_eq!(super::unfinished(NodeId(1), &page).expect("it is a health page")[0].is_temporary, is_temporary);
-    }
-}

@@ -21,6 +21,7 @@ use super::Repairs;
 use crate::context::Context;
 use crate::interface::Level;
 use crate::interface::metrics::HealthIssue;
+use crate::replicas::Replicas;
 use crate::replicas::placement::is_only_replica;
 use crate::replicas::table::Table;
 use log::Log;
@@ -66,10 +67,14 @@ impl Repairs {
             "{what}, and has no other copy. Reads of those offsets fail; other reads and writes continue. {remedy}"
         ))
     }
+}
 
-    pub fn unreadable_issue(&self, context: &Context, table: &Table) -> Option<HealthIssue> {
-        let mut all = self.unreadable.keys().copied().filter(|it| !self.unreadable_offsets(table, *it).is_empty());
-        let text = self.describe_unreadable(context, table, all.next()?)?;
+impl Replicas {
+    pub(crate) fn unreadable_issue(&self, context: &Context) -> Option<HealthIssue> {
+        let Replicas { repairs, table, .. } = self;
+        let mut all =
+            repairs.unreadable.keys().copied().filter(|it| !repairs.unreadable_offsets(table, *it).is_empty());
+        let text = repairs.describe_unreadable(context, table, all.next()?)?;
         Some(issue(context, &text, &Vec::from_iter(all)))
     }
 }
