@@ -198,7 +198,7 @@ fn topic_key(uses_ids: bool, id: TopicId, name: &Text) -> TopicKey {
 fn parts_of(topic: &FetchTopic, uses_ids: bool) -> impl Iterator<Item = (PartKey, PartitionRequest)> + '_ {
     let key = topic_key(uses_ids, topic.topic_id, &topic.topic);
     topic.partitions.iter().map(move |part| {
-        let has_tag = |wanted| part.unknown_tagged_fields.iter().any(|(tag, _)| *tag == wanted);
+        let has_tag = |wanted| part.unknown_tagged_fields.get(wanted).is_some();
         let wanted = PartitionRequest {
             fetch_offset: Offset(part.fetch_offset),
             max_bytes: u32::try_from(part.partition_max_bytes).unwrap_or(0),
