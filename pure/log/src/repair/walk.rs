@@ -152,10 +152,10 @@ impl<'a, F: DiskFile> Walk<'a, F> {
         })
     }
 
-    /// Whether the byte at `position` is in a damaged part.
-    pub fn rejects(mut self, position: u32, epochs: &KnownEpochs) -> bool {
-        let mut parts = std::iter::from_fn(|| self.next_known(epochs));
-        parts.any(|part| matches!(part, Part::Damaged { bytes, .. } if bytes.contains(&position)))
+    /// The bytes of all damaged parts.
+    pub fn damaged_parts(&mut self, epochs: &KnownEpochs) -> Vec<Range<u32>> {
+        let parts = std::iter::from_fn(|| self.next_known(epochs));
+        parts.filter_map(|part| if let Part::Damaged { bytes, .. } = part { Some(bytes) } else { None }).collect()
     }
 
     /// The batch at `position`, if it is complete and its checksum matches.

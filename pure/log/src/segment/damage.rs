@@ -35,8 +35,9 @@ pub(crate) struct DamagedRange {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Finding {
     /// Three sums over the batches whose headers are legible: of a hash of each position, of a hash of each base offset and leader epoch,
-    /// and of the product of the two.
-    Located([u32; 3]),
+    /// and of the product of the two. Then the first sum over the *misplaced* batches, which have a valid checksum but do not fit
+    /// their neighbors.
+    Located([u32; 3], u32),
     /// Any of its batches may be wrong. Further damage can hide that, so it holds until the whole segment is intact again.
     Unlocated,
 }
@@ -46,6 +47,9 @@ impl Finding {
     ///
     /// If one header has changed, the third sum has changed by as much as the second, times the hash of that batch's position. So
     /// the sums show which batch it is. If a walk rejects that one anyway, all others are known to be unchanged.
+    ///
+    /// A batch with a wrong base offset seems to fit once the neighbor that contradicted it is illegible. So if other headers are
+    /// legible than before, the same batches must still be misplaced.
     pub(crate) fn of<'a, F: DiskFile + 'a>(
         walk: impl Fn() -> Walk<'a, F>,
         epochs: &KnownEpochs,
@@ -57,16 +61,24 @@ impl Finding {
             let terms = [weight(&found), fields, fields.wrapping_mul(weight(&found))];
             std::array::from_fn(|at| sums[at].wrapping_add(terms[at]))
         });
+        let mut reader = walk();
+        let damaged = reader.damaged_parts(epochs);
+        let misplaced = damaged.iter().filter_map(|bytes| reader.batch_at(bytes.start).ok());
+        let misplaced = misplaced.map(|found| weight(&found)).fold(0, u32::wrapping_add);
         match earlier {
             Some(Finding::Unlocated) => Finding::Unlocated,
             // The sums can be compared only if the same headers are legible as before.
-            Some(Finding::Located(old)) if old[0] == sums[0] && old != sums => {
+            Some(Finding::Located(old, _)) if old[0] == sums[0] && old != sums => {
                 let [fields, product] = [1, 2].map(|at| sums[at].wrapping_sub(old[at]));
                 let changed = walk().headers().find(|found| fields.wrapping_mul(weight(found)) == product);
-                let is_rejected = changed.is_some_and(|found| walk().rejects(found.position, epochs));
-                if is_rejected { Finding::Located(old) } else { Finding::Unlocated }
+                let is_rejected = changed.is_some_and(|found| damaged.iter().any(|it| it.contains(&found.position)));
+                if is_rejected { Finding::Located(old, misplaced) } else { Finding::Unlocated }
             }
-            Some(Finding::Located(_)) | None => Finding::Located(sums),
+            Some(Finding::Located(old, before)) if old[0] != sums[0] && before != 0 && before != misplaced => {
+                types::mark!("misplaced-batch-loses-its-neighbor");
+                Finding::Unlocated
+            }
+            Some(Finding::Located(..)) | None => Finding::Located(sums, misplaced),
         }
     }
 }

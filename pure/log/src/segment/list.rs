@@ -194,8 +194,8 @@ impl SegmentList {
         }
         for (base, finding) in self.0.iter().filter_map(|listed| Some((listed.base.0, listed.finding?))) {
             text += &match finding {
-                Finding::Located([first, second, third]) => {
-                    format!(" {FINDING}:{base:x}:{first:x}:{second:x}:{third:x}")
+                Finding::Located([first, second, third], misplaced) => {
+                    format!(" {FINDING}:{base:x}:{first:x}:{second:x}:{third:x}:{misplaced:x}")
                 }
                 Finding::Unlocated => format!(" {FINDING}:{base:x}"),
             };
@@ -223,7 +223,10 @@ impl SegmentList {
         let mut fields = text.split(':');
         let base = i64::from_str_radix(fields.next()?, 16).ok()?;
         let sums: Vec<u32> = fields.map(|it| u32::from_str_radix(it, 16).ok()).collect::<Option<_>>()?;
-        let finding = if sums.is_empty() { Finding::Unlocated } else { Finding::Located(sums.try_into().ok()?) };
+        let finding = match sums.split_last() {
+            Some((misplaced, sums)) => Finding::Located(sums.try_into().ok()?, *misplaced),
+            None => Finding::Unlocated,
+        };
         self.0.iter_mut().find(|listed| listed.base.0 == base).map(|listed| listed.finding = Some(finding))
     }
 
@@ -324,7 +327,7 @@ mod tests {
                 finding: match word() {
                     0 => Some(Finding::Unlocated),
                     u32::MAX => None,
-                    _ => Some(Finding::Located([word(), word(), word()])),
+                    _ => Some(Finding::Located([word(), word(), word()], word())),
                 },
             }
         };

@@ -178,6 +178,29 @@ fn no_flip_moves_a_batch_into_offsets_that_are_known_to_be_damaged() {
 }
 
 #[test]
+fn a_misplaced_batch_stays_unreadable_when_the_batch_that_contradicts_it_is_lost() {
+    let mut writer = Writer::new(1);
+    writer.update(22, 5);
+    let (checkpoint, intact) = (writer.close(), files(&writer.disk));
+    let size = record::Header::parse(&intact[FIRST]).unwrap().size_bytes() as u64;
+    // The damage before it, if any, and where the file is cut: within its neighbor, or further on.
+    for (earlier, cut) in [None, Some(1)].into_iter().flat_map(|earlier| [(earlier, 5), (earlier, 8)]) {
+        let (disk, case) = (disk_with(&intact), format!("{earlier:?} {cut}"));
+        let restart = |checkpoint: &Checkpoint| Checkpoint::of(&checkpoint.serve(&disk, Trust::Stopped).unwrap(), true);
+        earlier.into_iter().for_each(|batch| disk.rot(FIRST, (batch + 1) * size - 5, 1));
+        let first = restart(&checkpoint);
+        // The batch at offset 4 moves to 6.
+        disk.rot(FIRST, 4 * size + 7, 2);
+        let second = restart(&first);
+        disk.write_small(FIRST, &files(&disk)[FIRST][..usize::try_from(cut * size).unwrap() + 9], true).unwrap();
+        let mut log = second.serve(&disk, Trust::Stopped).unwrap();
+        assert!(serves_own_batches(&mut log, &intact[FIRST]), "{case}");
+        assert_eq!(fetch(&mut log, Offset(3)).is_ok(), cut == 8, "{case}");
+        assert!(serves_own_batches(&mut Checkpoint::of(&log, true).give_up(&disk), &intact[FIRST]), "{case}");
+    }
+}
+
+#[test]
 fn a_flip_that_puts_a_batch_of_a_damaged_segment_out_of_order_costs_only_that_batch() {
     let mut writer = Writer::new(1);
     writer.update(22, 5);
