@@ -54,7 +54,7 @@ pub struct StopReason {
     pub kind: String,
     /// A description for an operator.
     pub message: String,
-    /// Waiting can help. Otherwise the cluster has too few replicas or voters to stay available.
+    /// Waiting can help. Otherwise the cluster has too few replicas or voters to stay available, or an only replica is damaged.
     pub is_temporary: bool,
 }
 

@@ -29,7 +29,8 @@ pub struct Reason {
     /// A stable identifier, which `metadata::health` defines.
     pub kind: String,
     pub message: String,
-    /// Waiting can help. Otherwise there are too few replicas or voters to stay available, or partitions are already offline.
+    /// Waiting can help. Otherwise there are too few replicas or voters to stay available, an only replica is damaged, or
+    /// partitions are already offline.
     pub is_temporary: bool,
 }
 

@@ -37,7 +37,7 @@ pub(super) struct CanStop {
     /// Wait until it may be stopped, unless waiting cannot help
     #[arg(long)]
     wait: bool,
-    /// Accept that there are too few replicas or voters to stay available
+    /// Accept that there are too few replicas or voters to stay available, or that an only replica is damaged
     #[arg(long)]
     allow_downtime: bool,
 }

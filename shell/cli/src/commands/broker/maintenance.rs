@@ -49,7 +49,7 @@ struct Start {
     /// Wait until it may be stopped, unless waiting cannot help
     #[arg(long)]
     wait: bool,
-    /// Accept that there are too few replicas or voters to stay available
+    /// Accept that there are too few replicas or voters to stay available, or that an only replica is damaged
     #[arg(long)]
     allow_downtime: bool,
     /// If the node is in maintenance already, renew that, whoever started it
