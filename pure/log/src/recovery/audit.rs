@@ -3,7 +3,7 @@
 
 use super::cases::{Certainty, DigestFact, Fact, Verdict};
 use super::leftovers::{self, Contents};
-use crate::epochs::Epochs;
+use crate::epochs::{Epochs, KnownEpochs};
 use crate::segment::fingerprints::Fingerprint;
 use crate::segment::list::{Digest, Listed, UnsyncedEpochs};
 use crate::segment::{PartitionDir, rewritten};
@@ -142,6 +142,12 @@ impl Audit {
 
     pub(crate) fn summary(&self) -> Option<Summary> {
         self.evidence.summary
+    }
+
+    /// The leader epochs by which an inspection judges a segment that ends at `end`. `stored` is their checkpoint.
+    pub(crate) fn inspected_epochs(&self, stored: &Epochs, end: Option<Offset>) -> KnownEpochs {
+        let summary = self.summary().filter(|it| it.confirms(stored) && end.is_some_and(|end| end <= it.end));
+        summary.map(|it| KnownEpochs { all: stored.clone(), offsets: it.own_epochs_from..it.end }).unwrap_or_default()
     }
 
     pub(crate) fn is_repairable(&self) -> bool {

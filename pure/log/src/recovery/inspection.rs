@@ -1,6 +1,6 @@
 //! The part of recovery that reads a suspect segment completely, indexes its intact batches, and lists its damaged ranges.
 
-use crate::epochs::{Epochs, KnownEpochs};
+use crate::epochs::Epochs;
 use crate::recovery::audit::{Audit, Remedy, loss};
 use crate::repair::walk::{Part, Place, Walk, reach};
 use crate::segment::damage::{Damage, DamagedRange, Finding};
@@ -54,9 +54,7 @@ impl<'a, D: Disk> Inspection<'a, D> {
         log: &mut Log<D>,
     ) -> Result<(), Error> {
         let Segment { base, changed, .. } = self.segment;
-        let summary = self.audit.summary().filter(|it| it.confirms(stored) && end.is_some_and(|end| end <= it.end));
-        let known = summary.map(|it| KnownEpochs { all: stored.clone(), offsets: it.own_epochs_from..it.end });
-        let epochs = known.unwrap_or_default();
+        let epochs = self.audit.inspected_epochs(stored, end);
         let limit = end.map_or(reach(base), |end| end.min(reach(base)));
         let begin = || Walk::new((file, length), limit, &epochs.all, Place::start_of(base));
         let mut walk = begin().expecting(self.expected.digest);

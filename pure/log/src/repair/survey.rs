@@ -322,16 +322,18 @@ impl<D: Disk> Surveyor<'_, D> {
         let final_end = self.audit.evidence.summary.filter(is_current).map(|summary| summary.end);
         let limit = next.or(final_end).unwrap_or(reach(base));
         let is_unbounded = next.or(final_end).is_none();
-        let epochs = self.survey.stored_epochs.known.clone();
         let suspect = self.audit.list.get(base).filter(|listed| listed.is_suspect);
         let suspect = suspect.filter(|listed| listed.bytes == Some(length) || self.audit.evidence.is_only_replica);
         let digest = suspect.map_or(digest, |listed| listed.digest);
+        let (earlier, known) = (suspect.and_then(|listed| listed.finding), &self.survey.stored_epochs.known);
+        // The operator gives up what the inspection has reported, so both must reject the same batches.
+        let inspected = earlier.map(|_| self.audit.inspected_epochs(&known.all, next.or(final_end)));
+        let epochs = inspected.unwrap_or_else(|| known.clone());
         let begin = || Walk::new((&file, length), limit, &epochs.all, Place::start_of(base));
         let mut walk = begin().expecting(digest);
         let (mut place, before) = (walk.place, self.survey.clone());
         let has_failed = self.audit.evidence.summary.is_some_and(|summary| summary.is_interrupted);
         let is_replaced = has_failed && self.audit.list.contradicts(&walk.head(base));
-        let earlier = suspect.and_then(|listed| listed.finding);
         let is_unlocated = earlier.is_some()
             && Finding::of(begin, &epochs, earlier) == Finding::Unlocated
             && !holds(&file, length, base..limit, digest);

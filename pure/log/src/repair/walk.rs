@@ -78,7 +78,7 @@ impl Claimed {
 
 pub(crate) struct Walk<'a, F> {
     file: &'a F,
-    length: u32,
+    pub length: u32,
     /// No batch of the segment reaches this offset.
     limit: Offset,
     epochs: &'a Epochs,
@@ -153,7 +153,7 @@ impl<'a, F: DiskFile> Walk<'a, F> {
     }
 
     /// The bytes of all damaged parts.
-    pub fn damaged_parts(&mut self, epochs: &KnownEpochs) -> Vec<Range<u32>> {
+    pub fn damaged_parts(mut self, epochs: &KnownEpochs) -> Vec<Range<u32>> {
         let parts = std::iter::from_fn(|| self.next_known(epochs));
         parts.filter_map(|part| if let Part::Damaged { bytes, .. } = part { Some(bytes) } else { None }).collect()
     }

@@ -34,13 +34,20 @@ pub(crate) struct DamagedRange {
 /// The state in which an inspection has left a damaged segment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Finding {
-    /// Three sums over the batches whose headers are legible: of a hash of each position, of a hash of each base offset and leader epoch,
-    /// and of the product of the two. Then the first sum over the *misplaced* batches, which have a valid checksum but do not fit
-    /// their neighbors.
-    Located([u32; 3], u32),
+    Located {
+        /// Three sums over the batches whose headers are legible: of a hash of each position, of a hash of each base offset and leader
+        /// epoch, and of the product of the two.
+        sums: [u32; 3],
+        /// One header no longer matches the sums.
+        has_changed: bool,
+        /// The start and the end of the bytes with batches that have a valid checksum, but have been out of order.
+        doubted: [u32; 2],
+    },
     /// Any of its batches may be wrong. Further damage can hide that, so it holds until the whole segment is intact again.
     Unlocated,
 }
+
+const NO_BYTES: [u32; 2] = [u32::MAX, 0];
 
 impl Finding {
     /// That of a segment which is still damaged. `walk` starts a walk at the beginning of the segment.
@@ -48,39 +55,53 @@ impl Finding {
     /// If one header has changed, the third sum has changed by as much as the second, times the hash of that batch's position. So
     /// the sums show which batch it is. If a walk rejects that one anyway, all others are known to be unchanged.
     ///
-    /// A batch with a wrong base offset seems to fit once the neighbor that contradicted it is illegible. So if other headers are
-    /// legible than before, the same batches must still be misplaced.
+    /// A batch with a wrong base offset seems to fit once the neighbor that contradicted it is damaged too. So no batch in the
+    /// doubted bytes may ever pass again, unless the sums show that its header is restored.
     pub(crate) fn of<'a, F: DiskFile + 'a>(
         walk: impl Fn() -> Walk<'a, F>,
         epochs: &KnownEpochs,
         earlier: Option<Finding>,
     ) -> Finding {
+        let (damaged, mut reader) = (walk().damaged_parts(epochs), walk());
         let weight = |found: &Found| add_to_digest(0, &[found.position.into()]) | 1;
-        let sums = walk().headers().fold([0_u32; 3], |sums, found @ Found { position, header }| {
+        let (mut current, mut out_of_order) = ([0_u32; 3], NO_BYTES);
+        for found @ Found { position, header } in walk().headers() {
             let fields = add_to_digest(0, &[position.into(), header.base_offset.0, header.leader_epoch.0.into()]);
             let terms = [weight(&found), fields, fields.wrapping_mul(weight(&found))];
-            std::array::from_fn(|at| sums[at].wrapping_add(terms[at]))
-        });
-        let mut reader = walk();
-        let damaged = reader.damaged_parts(epochs);
-        let misplaced = damaged.iter().filter_map(|bytes| reader.batch_at(bytes.start).ok());
-        let misplaced = misplaced.map(|found| weight(&found)).fold(0, u32::wrapping_add);
-        match earlier {
-            Some(Finding::Unlocated) => Finding::Unlocated,
-            // The sums can be compared only if the same headers are legible as before.
-            Some(Finding::Located(old, _)) if old[0] == sums[0] && old != sums => {
-                let [fields, product] = [1, 2].map(|at| sums[at].wrapping_sub(old[at]));
-                let changed = walk().headers().find(|found| fields.wrapping_mul(weight(found)) == product);
-                let is_rejected = changed.is_some_and(|found| damaged.iter().any(|it| it.contains(&found.position)));
-                if is_rejected { Finding::Located(old, misplaced) } else { Finding::Unlocated }
+            current = std::array::from_fn(|at| current[at].wrapping_add(terms[at]));
+            if contains(&damaged, position) && reader.batch_at(position).is_ok() {
+                out_of_order = [out_of_order[0].min(position), found.end()];
             }
-            Some(Finding::Located(old, before)) if old[0] != sums[0] && before != 0 && before != misplaced => {
-                types::mark!("misplaced-batch-loses-its-neighbor");
-                Finding::Unlocated
-            }
-            Some(Finding::Located(..)) | None => Finding::Located(sums, misplaced),
         }
+        let (sums, doubted) = match earlier {
+            Some(Finding::Unlocated) => return Finding::Unlocated,
+            // The sums can be compared only if the same headers are legible as before.
+            Some(Finding::Located { sums, doubted, .. }) if sums[0] == current[0] && sums != current => {
+                let [fields, product] = [1, 2].map(|at| current[at].wrapping_sub(sums[at]));
+                let changed = walk().headers().find(|found| fields.wrapping_mul(weight(found)) == product);
+                if !changed.is_some_and(|found| contains(&damaged, found.position)) {
+                    return Finding::Unlocated;
+                }
+                (sums, doubted)
+            }
+            Some(Finding::Located { sums, has_changed: true, .. }) if sums == current => (sums, NO_BYTES),
+            Some(Finding::Located { doubted, .. }) => (current, doubted),
+            None => (current, NO_BYTES),
+        };
+        let [start, end] = [doubted[0].min(out_of_order[0]), doubted[1].max(out_of_order[1])];
+        let passes_at = damaged.iter().fold(start, |at, bytes| if bytes.contains(&at) { bytes.end } else { at });
+        let has_passed = passes_at < end.min(reader.length);
+        types::mark!("doubted-batch-fits-again", has_passed);
+        if has_passed {
+            return Finding::Unlocated;
+        }
+        Finding::Located { sums, has_changed: sums != current, doubted: [start, end] }
     }
+}
+
+/// `parts` are ascending.
+fn contains(parts: &[Range<u32>], position: u32) -> bool {
+    parts.get(parts.partition_point(|part| part.end <= position)).is_some_and(|part| part.contains(&position))
 }
 
 impl<F: DiskFile> Segment<F> {

@@ -193,12 +193,11 @@ impl SegmentList {
             push_hex_field(&mut text, ':', start.0.cast_unsigned());
         }
         for (base, finding) in self.0.iter().filter_map(|listed| Some((listed.base.0, listed.finding?))) {
-            text += &match finding {
-                Finding::Located([first, second, third], misplaced) => {
-                    format!(" {FINDING}:{base:x}:{first:x}:{second:x}:{third:x}:{misplaced:x}")
-                }
-                Finding::Unlocated => format!(" {FINDING}:{base:x}"),
-            };
+            text += &format!(" {FINDING}:{base:x}");
+            if let Finding::Located { sums, has_changed, doubted } = finding {
+                let fields = sums.into_iter().chain([has_changed.into()]).chain(doubted);
+                fields.for_each(|field| push_hex_field(&mut text, ':', field.into()));
+            }
         }
         text
     }
@@ -222,10 +221,12 @@ impl SegmentList {
     fn decode_finding(&mut self, text: &str) -> Option<()> {
         let mut fields = text.split(':');
         let base = i64::from_str_radix(fields.next()?, 16).ok()?;
-        let sums: Vec<u32> = fields.map(|it| u32::from_str_radix(it, 16).ok()).collect::<Option<_>>()?;
-        let finding = match sums.split_last() {
-            Some((misplaced, sums)) => Finding::Located(sums.try_into().ok()?, *misplaced),
-            None => Finding::Unlocated,
+        let finding = match fields.map(|it| u32::from_str_radix(it, 16).ok()).collect::<Option<Vec<_>>>()?[..] {
+            [] => Finding::Unlocated,
+            [first, second, third, changed @ 0..=1, start, end] => {
+                Finding::Located { sums: [first, second, third], has_changed: changed == 1, doubted: [start, end] }
+            }
+            _ => return None,
         };
         self.0.iter_mut().find(|listed| listed.base.0 == base).map(|listed| listed.finding = Some(finding))
     }
@@ -327,7 +328,11 @@ mod tests {
                 finding: match word() {
                     0 => Some(Finding::Unlocated),
                     u32::MAX => None,
-                    _ => Some(Finding::Located([word(), word(), word()], word())),
+                    _ => Some(Finding::Located {
+                        sums: [word(), word(), word()],
+                        has_changed: word() == 0,
+                        doubted: [word(), word()],
+                    }),
                 },
             }
         };

@@ -177,26 +177,84 @@ fn no_flip_moves_a_batch_into_offsets_that_are_known_to_be_damaged() {
     }
 }
 
-#[test]
-fn a_misplaced_batch_stays_unreadable_when_the_batch_that_contradicts_it_is_lost() {
+/// Each damage is followed by a restart. Returns the unreadable offsets, after checking that no batch is served at wrong ones.
+fn after_damages(damages: &[&dyn Fn(&mut Vec<u8>, usize)]) -> Vec<std::ops::Range<i64>> {
     let mut writer = Writer::new(1);
-    writer.update(22, 5);
-    let (checkpoint, intact) = (writer.close(), files(&writer.disk));
-    let size = record::Header::parse(&intact[FIRST]).unwrap().size_bytes() as u64;
-    // The damage before it, if any, and where the file is cut: within its neighbor, or further on.
-    for (earlier, cut) in [None, Some(1)].into_iter().flat_map(|earlier| [(earlier, 5), (earlier, 8)]) {
-        let (disk, case) = (disk_with(&intact), format!("{earlier:?} {cut}"));
-        let restart = |checkpoint: &Checkpoint| Checkpoint::of(&checkpoint.serve(&disk, Trust::Stopped).unwrap(), true);
-        earlier.into_iter().for_each(|batch| disk.rot(FIRST, (batch + 1) * size - 5, 1));
-        let first = restart(&checkpoint);
-        // The batch at offset 4 moves to 6.
-        disk.rot(FIRST, 4 * size + 7, 2);
-        let second = restart(&first);
-        disk.write_small(FIRST, &files(&disk)[FIRST][..usize::try_from(cut * size).unwrap() + 9], true).unwrap();
-        let mut log = second.serve(&disk, Trust::Stopped).unwrap();
-        assert!(serves_own_batches(&mut log, &intact[FIRST]), "{case}");
-        assert_eq!(fetch(&mut log, Offset(3)).is_ok(), cut == 8, "{case}");
-        assert!(serves_own_batches(&mut Checkpoint::of(&log, true).give_up(&disk), &intact[FIRST]), "{case}");
+    for _ in 0..20 {
+        let mut builder = Builder::new(Template::default());
+        let first = writer.log.end_offset().0;
+        (first..first + 4).for_each(|offset| builder.append(Timestamp(1000), None, Some(&offset.to_be_bytes()), &[]));
+        writer.append(builder.finish(), Origin::Client);
+    }
+    let (mut checkpoint, intact) = (writer.close(), files(&writer.disk));
+    let (disk, size) = (disk_with(&intact), record::Header::parse(&intact[FIRST]).unwrap().size_bytes());
+    let assert_own_batches = |log: &mut Log<MemoryDisk>| {
+        let served = Vec::from_iter((0..80).filter_map(|from| fetch(log, Offset(from)).ok()?).flat_map(|it| it.0));
+        let all = Vec::from_iter(intact.iter().filter(|it| it.0.ends_with(".log")).flat_map(|it| it.1.chunks(size)));
+        for (header, batch) in record::Batches::new(&served).flatten() {
+            assert!(header.record_count == 0 || all.contains(&batch), "a wrong batch is at {}", header.base_offset);
+        }
+    };
+    let mut unreadable = Vec::new();
+    for damage in damages {
+        let mut segment = files(&disk).remove(FIRST).unwrap();
+        damage(&mut segment, size);
+        disk.write_small(FIRST, &segment, true).unwrap();
+        let mut log = checkpoint.serve(&disk, Trust::Stopped).unwrap();
+        assert_own_batches(&mut log);
+        (unreadable, checkpoint) = (log.damaged_offsets(), Checkpoint::of(&log, true));
+    }
+    assert_eq!(checkpoint.serve(&disk, Trust::Stopped).unwrap().damaged_offsets(), unreadable);
+    let mut given_up = checkpoint.give_up(&disk);
+    assert_own_batches(&mut given_up);
+    let kept = giving_up::committed(&mut given_up);
+    assert!(
+        (0..80).step_by(4).map(Offset).all(|it| kept.contains(&it) || unreadable.iter().any(|lost| lost.contains(&it)))
+    );
+    unreadable.into_iter().map(|it| it.start.0..it.end.0).collect()
+}
+
+#[test]
+fn a_batch_that_was_out_of_order_stays_unreadable_when_its_neighbor_is_damaged_too() {
+    let moved = |batch: usize, offset: u8| move |it: &mut Vec<u8>, size: usize| it[batch * size + 7] = offset;
+    let raised = |batch: usize| move |it: &mut Vec<u8>, size: usize| it[batch * size + 2] ^= 1;
+    let payload = |batch: usize| move |it: &mut Vec<u8>, size: usize| it[(batch + 1) * size - 2] ^= 1;
+    let zeroed = |batch: usize| move |it: &mut Vec<u8>, size: usize| it[batch * size..][..size].fill(0);
+    let cut = |batch: usize| move |it: &mut Vec<u8>, size: usize| it.truncate(batch * size + 9);
+    // Batch 5 has the offsets 20 to 23, and the segment ends at 36.
+    let whole = Vec::from_iter(Some(0..36));
+    assert_eq!(after_damages(&[&moved(5, 22), &cut(6)]), whole);
+    assert_eq!(after_damages(&[&payload(1), &moved(5, 22), &cut(6)]), whole);
+    assert_eq!(after_damages(&[&moved(5, 18), &payload(4)]), whole);
+    assert_eq!(after_damages(&[&moved(5, 22), &raised(6)]), whole);
+    assert_eq!(after_damages(&[&payload(4), &moved(5, 14), &zeroed(3)]), whole);
+
+    // It cannot fit, is gone, or is still contradicted.
+    assert_eq!(after_damages(&[&raised(5), &zeroed(4), &zeroed(1)]), [4..8, 16..24]);
+    assert_eq!(after_damages(&[&moved(5, 22), &zeroed(5), &zeroed(1)]), [4..8, 20..24]);
+    assert_eq!(after_damages(&[&moved(5, 22), &cut(8)]), [20..24, 32..36]);
+}
+
+#[test]
+fn no_series_of_damages_that_are_found_one_by_one_moves_a_batch() {
+    // The first four once moved a batch, or gave up more than was reported.
+    for seed in [7931, 17431, 5532, 7788].into_iter().chain(0..2000) {
+        let mut rng = Rng::new(seed);
+        let mut below = |bound: u64| usize::try_from(rng.below(bound)).unwrap();
+        let series = [(); 4].map(|()| (below(8), below(9), below(8)));
+        let damages = series.map(|(kind, batch, bit)| {
+            move |segment: &mut Vec<u8>, size: usize| {
+                let Some(bytes) = segment.get_mut(batch * size..(batch + 1) * size) else { return };
+                match kind {
+                    0 => segment.truncate(batch * size + bit),
+                    1 => bytes.fill(0),
+                    // In the records, the length, the leader epoch and the base offset.
+                    _ => bytes[[size - 2, 11, 15, 7, 7, 7][kind - 2]] ^= 1 << bit,
+                }
+            }
+        });
+        let result = std::panic::catch_unwind(|| after_damages(&damages.each_ref().map(|it| it as _)));
+        assert!(result.is_ok(), "seed {seed}: {series:?}");
     }
 }
 
