@@ -12,9 +12,10 @@ use ::metadata::controller::{Command, ConfigChange, Reply};
 use std::collections::{BTreeMap, VecDeque};
 use types::codec::Reader;
 use types::{ErrorCode, Text};
+use wire::alter_configs_response::AlterConfigsResourceResponse as ResourceResult;
 use wire::{
     AlterConfigsRequest, AlterConfigsResponse, ApiKey, IncrementalAlterConfigsRequest, IncrementalAlterConfigsResponse,
-    alter_configs_response, incremental_alter_configs_response,
+    incremental_alter_configs_response,
 };
 
 /// A resource in the request, and its change.
@@ -22,28 +23,6 @@ struct ResourceChange {
     kind: i8,
     name: Text,
     change: ConfigChange,
-}
-
-/// The result for one resource.
-struct ResourceResult {
-    kind: i8,
-    name: Text,
-    error_code: ErrorCode,
-    error_message: Option<Text>,
-}
-
-/// Builds the per-resource responses. Both APIs have the same layout under different type names.
-macro_rules! responses {
-    ($results:ident, $module:ident) => {{
-        let response = |result: ResourceResult| $module::AlterConfigsResourceResponse {
-            error_code: result.error_code,
-            error_message: result.error_message,
-            resource_type: result.kind,
-            resource_name: result.name,
-            ..Default::default()
-        };
-        $results.into_iter().map(response).collect()
-    }};
 }
 
 /// As in Kafka, a broker changes its log levels and rejects invalid broker configs itself, and forwards the other resources.
@@ -171,8 +150,7 @@ fn replacements(body: AlterConfigsRequest) -> Vec<ResourceChange> {
 
 pub(crate) fn start(shard: &mut Shard, request: Request, body: AlterConfigsRequest) -> Step {
     let validate_only = body.validate_only;
-    alter(shard, request, replacements(body), validate_only, |request, entries| {
-        let responses = responses!(entries, alter_configs_response);
+    alter(shard, request, replacements(body), validate_only, |request, responses| {
         request.reply(&AlterConfigsResponse { responses, ..Default::default() })
     })
 }
@@ -193,7 +171,14 @@ fn operations(body: IncrementalAlterConfigsRequest) -> Vec<ResourceChange> {
 pub(crate) fn start_incremental(shard: &mut Shard, request: Request, body: IncrementalAlterConfigsRequest) -> Step {
     let validate_only = body.validate_only;
     alter(shard, request, operations(body), validate_only, |request, entries| {
-        let responses = responses!(entries, incremental_alter_configs_response);
+        let response = |result: ResourceResult| incremental_alter_configs_response::AlterConfigsResourceResponse {
+            error_code: result.error_code,
+            error_message: result.error_message,
+            resource_type: result.resource_type,
+            resource_name: result.resource_name,
+            ..Default::default()
+        };
+        let responses = entries.into_iter().map(response).collect();
         request.reply(&IncrementalAlterConfigsResponse { responses, ..Default::default() })
     })
 }
@@ -217,7 +202,7 @@ fn alter(
     let mut position = positions(&requested);
     let (done, changes) = preprocess(shard, &request, requested, validate_only);
     let mut respond = move |shard: &mut Shard, mut entries: Vec<ResourceResult>| {
-        entries.sort_by_cached_key(|it| position(it.kind, &it.name));
+        entries.sort_by_cached_key(|it| position(it.resource_type, &it.resource_name));
         request.count_errors(shard, entries.iter().map(|entry| entry.error_code));
         reply(&request, entries)
     };
@@ -231,10 +216,8 @@ fn alter(
             Outcome::Controller(Reply::AlterConfigs(results)) => results,
             other => other.refuse_all(resources),
         };
-        let mut entries: Vec<ResourceResult> =
-            results.into_iter().map(|(resource, result)| resource_result(resource, result)).collect();
-        entries.extend(done);
-        respond(shard, entries)
+        let entries = results.into_iter().map(|(it, result)| resource_result(it.kind.code(), it.name, result));
+        respond(shard, entries.chain(done).collect())
     })
 }
 
@@ -253,13 +236,13 @@ fn preprocess(
     };
     for ResourceChange { kind, name, change } in requested {
         let Some(known) = ResourceKind::from_code(kind) else {
-            let error_message = Some(Text::from(format!("resource type {kind} is unknown")));
-            done.push(ResourceResult { kind, name, error_code: ErrorCode::INVALID_REQUEST, error_message });
+            let refused = Refused::new(ErrorCode::INVALID_REQUEST, format!("resource type {kind} is unknown"));
+            done.push(resource_result(kind, name, Err(refused)));
             continue;
         };
         let resource = Resource::new(known, name);
         if let Err(refused) = may(&resource).and_then(|()| check_locally(shard, request, &resource, &change)) {
-            done.push(resource_result(resource, Err(refused)));
+            done.push(resource_result(kind, resource.name, Err(refused)));
         } else if known == ResourceKind::BrokerLogger {
             let node = &shard.context.node;
             let result = match change {
@@ -272,7 +255,7 @@ fn preprocess(
                     Err(Refused::new(ErrorCode::INVALID_REQUEST, format!("Unknown resource type {kind}")))
                 }
             };
-            done.push(resource_result(resource, result));
+            done.push(resource_result(kind, resource.name, result));
         } else {
             changes.push((resource, change));
         }
@@ -280,7 +263,7 @@ fn preprocess(
     (done, changes)
 }
 
-fn resource_result(resource: Resource, result: Result<(), Refused>) -> ResourceResult {
+fn resource_result(resource_type: i8, resource_name: Text, result: Result<(), Refused>) -> ResourceResult {
     let (error_code, error_message) = error_fields(result);
-    ResourceResult { kind: resource.kind.code(), name: resource.name, error_code, error_message }
+    ResourceResult { resource_type, resource_name, error_code, error_message, ..Default::default() }
 }
