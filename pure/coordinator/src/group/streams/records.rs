@@ -110,6 +110,8 @@ pub(super) fn group_tombstones(group: &Text, stored: &Stored, into: &mut Vec<Rec
 
 /// `key` is positioned after the record type.
 pub(super) fn read(record_type: i16, key: &mut Reader, value: Option<&Bytes>) -> Result<Change, Corrupt> {
+    // The keys of a member's records have the same layout.
+    let mut member = || MemberKey::decode(key, VERSION).map(|key| key.member_id.detached());
     Ok(match record_type {
         MetadataKey::KEY => Change::Metadata(decode_copy(value, MetadataValue::decode)?.map(read_metadata)),
         TopologyKey::KEY => Change::Topology(decode_copy(value, TopologyValue::decode)?.map(Topology::new)),
@@ -119,17 +121,10 @@ pub(super) fn read(record_type: i16, key: &mut Reader, value: Option<&Bytes>) ->
                 computed_at: Timestamp(value.assignment_timestamp),
             }))
         }
-        MemberKey::KEY => {
-            let member = MemberKey::decode(key, VERSION)?.member_id.detached();
-            Change::Member(member, decode_copy(value, MemberValue::decode)?)
-        }
-        TargetKey::KEY => {
-            let member = TargetKey::decode(key, VERSION)?.member_id.detached();
-            Change::Target(member, decode_copy(value, TargetValue::decode)?.map(read_target))
-        }
+        MemberKey::KEY => Change::Member(member()?, decode_copy(value, MemberValue::decode)?),
+        TargetKey::KEY => Change::Target(member()?, decode_copy(value, TargetValue::decode)?.map(read_target)),
         CurrentKey::KEY => {
-            let member = CurrentKey::decode(key, VERSION)?.member_id.detached();
-            Change::Current(member, decode_copy(value, CurrentValue::decode)?.as_ref().map(read_current))
+            Change::Current(member()?, decode_copy(value, CurrentValue::decode)?.as_ref().map(read_current))
         }
         other => return Err(Corrupt(format!("record type {other} does not belong to a streams group"))),
     })
