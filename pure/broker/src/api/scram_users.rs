@@ -6,7 +6,7 @@ use super::authorization::Caller;
 use super::{Outcome, Request, Shard, ShardOp, Step};
 use ::metadata::acl::Operation;
 use ::metadata::controller::{Command, PasswordChange, Reply};
-use ::metadata::users::{SCRAM_SHA_256, SCRAM_SHA_512};
+use ::metadata::users::SCRAM_SHA_512;
 use ::metadata::{Refused, UserScramCredentialRecord};
 use sasl::{Credential, Digest};
 use std::collections::{BTreeMap, BTreeSet};
@@ -33,11 +33,8 @@ pub(crate) fn start_describe(shard: &mut Shard, request: Request, body: Describe
         named = users.credentials().map(|credential| (credential.name.clone(), 1)).collect();
     }
     let result = |(user, times): (Text, usize)| {
-        let info = |mechanism| {
-            let credential = users.credential(&user, mechanism)?;
-            Some(CredentialInfo { mechanism, iterations: credential.iterations, ..Default::default() })
-        };
-        let infos: Vec<CredentialInfo> = [SCRAM_SHA_256, SCRAM_SHA_512].into_iter().filter_map(info).collect();
+        let info = |mechanism, iterations| CredentialInfo { mechanism, iterations, ..Default::default() };
+        let infos: Vec<_> = users.passwords_of(&user).map(|it| info(it.mechanism, it.iterations)).collect();
         let refused =
             |code, why: &str| (code, Some(Refused::new(code, format!("{why}: {user}")).message.into()), Vec::new());
         let (error_code, error_message, credential_infos) = match (times, infos.is_empty()) {
@@ -58,14 +55,14 @@ pub(crate) fn start_alter(shard: &mut Shard, request: Request, body: AlterUserSc
         .map(|gone| PasswordChange::Remove { user: gone.name.detached(), mechanism: gone.mechanism });
     let mut changes: Vec<PasswordChange> = remove.chain(body.upsertions.iter().map(change)).collect();
     if let Err(code) = Caller::of(shard, &request).may_on_cluster(shard, Operation::Alter) {
-        let users = changes.iter().map(user).cloned();
+        let users = changes.iter().map(|change| change.subject().0.clone());
         let refused = Refused::new(code, "Altering SCRAM credentials requires the ALTER permission on the cluster");
         let results = users.map(|user| (user, Err(refused.clone()))).collect();
         return altered(shard, &request, results);
     }
     let protected: BTreeSet<Text> =
-        changes.iter().filter(|change| is_protected(shard, change)).map(user).cloned().collect();
-    changes.retain(|change| !protected.contains(user(change)));
+        changes.iter().filter(|change| is_protected(shard, change)).map(|change| change.subject().0.clone()).collect();
+    changes.retain(|change| !protected.contains(change.subject().0));
     Step::one(ShardOp::controller(Command::AlterPasswords { changes }), move |shard, outcome| {
         let results = match outcome {
             Outcome::Controller(Reply::AlterPasswords(mut results)) => {
@@ -83,17 +80,10 @@ pub(crate) fn start_alter(shard: &mut Shard, request: Request, body: AlterUserSc
     })
 }
 
-fn user(change: &PasswordChange) -> &Text {
-    match change {
-        PasswordChange::Set(record) => &record.name,
-        PasswordChange::Remove { user, .. } => user,
-    }
-}
-
 /// A stored credential overrides the one in the nodes' configuration. Adding a different one would lock the nodes out, and
 /// deleting one would revive the configured password. One that is already stored can be replaced, as in Kafka.
 fn is_protected(shard: &Shard, change: &PasswordChange) -> bool {
-    let (node, user) = (&shard.context.node, user(change));
+    let (node, user) = (&shard.context.node, change.subject().0);
     let of_user = node.node_credentials.iter().filter(|(_, name, _)| **name == **user);
     let mut configured = of_user.map(|(digest, ..)| digest.mechanism_code());
     let record = match change {

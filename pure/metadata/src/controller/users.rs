@@ -23,7 +23,9 @@ pub enum PasswordChange {
 }
 
 impl PasswordChange {
-    fn subject(&self) -> (&Text, i8) {
+    /// The user and the SCRAM mechanism.
+    #[must_use]
+    pub fn subject(&self) -> (&Text, i8) {
         match self {
             PasswordChange::Set(record) => (&record.name, record.mechanism),
             PasswordChange::Remove { user, mechanism } => (user, *mechanism),
