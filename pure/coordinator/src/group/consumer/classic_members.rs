@@ -114,7 +114,7 @@ pub(in crate::group) fn sync(group: &Group, step: &mut Step, sync: &Sync) -> Res
     }
     // A member that must revoke partitions needs its assignment to learn which.
     if member.current.epoch < group.assignment_epoch && member.current.state != MemberState::UnrevokedPartitions {
-        group.start_timer_if_absent(step, &sync.member, Timeout::Join, member.metadata.rebalance_timeout_ms);
+        step.start_timer_if_absent(group.timer(&sync.member, Timeout::Join), member.metadata.rebalance_timeout_ms);
         return Err(ErrorCode::REBALANCE_IN_PROGRESS);
     }
     step.timers.cancel(&group.timer(&sync.member, Timeout::Sync));
@@ -138,7 +138,7 @@ pub(in crate::group) fn heartbeat(group: &Group, step: &mut Step, heartbeat: &He
         || current.state == MemberState::UnreleasedPartitions && !group.target_of(id).iter().any(is_held)
         || needs_join_to_assign(group, step);
     if must_rejoin {
-        group.start_timer_if_absent(step, id, Timeout::Join, member.metadata.rebalance_timeout_ms);
+        step.start_timer_if_absent(group.timer(id, Timeout::Join), member.metadata.rebalance_timeout_ms);
         return Err(ErrorCode::REBALANCE_IN_PROGRESS);
     }
     Ok(())

@@ -98,10 +98,6 @@ impl Group {
         }
     }
 
-    pub fn start_timer_if_absent(&self, step: &mut Step, member: &Text, timeout: Timeout, timeout_ms: i32) {
-        step.start_timer_if_absent(self.timer(member, timeout), timeout_ms);
-    }
-
     pub fn set_metadata(&mut self, id: Text, mut metadata: Metadata) {
         let current = self.remove_metadata(&id).map(|member| member.current).unwrap_or_default();
         let index = &mut self.index;
@@ -193,10 +189,10 @@ impl Protocol for Group {
         let session_timeout_ms = step.metadata.cluster.consumer_config(&self.id).session_timeout_ms;
         for (id, Member { metadata, current }) in &self.members {
             let timeout_ms = metadata.classic.as_ref().map_or(session_timeout_ms, |classic| classic.session_timeout_ms);
-            self.start_timer_if_absent(step, id, Timeout::Session, timeout_ms);
+            step.start_timer_if_absent(self.timer(id, Timeout::Session), timeout_ms);
             let is_revoking = current.state == MemberState::UnrevokedPartitions && current.epoch != STATIC_LEAVE_EPOCH;
             if is_revoking && metadata.classic.is_none() {
-                self.start_timer_if_absent(step, id, Timeout::Revocation, metadata.rebalance_timeout_ms);
+                step.start_timer_if_absent(self.timer(id, Timeout::Revocation), metadata.rebalance_timeout_ms);
             }
         }
     }

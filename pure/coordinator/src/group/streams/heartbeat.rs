@@ -64,7 +64,7 @@ impl Group {
         let topology = new_topology.as_ref().or(self.stored.topology.as_ref()).expect("it was resolved");
         let group = self.update_epoch(step, &config, (topology, &resolved), has_changed);
         self.start_initial_delay(step, &config);
-        self.start_timer(step, Timer::Session(id.clone()), config.session_timeout_ms);
+        step.start_timer(self.timer(Timer::Session(id.clone())), config.session_timeout_ms);
 
         let delay = self.assignment_delay(step, &config, group.epoch);
         let new_tasks = (delay.is_none() && group.epoch > self.stored.target_metadata().epoch)
@@ -228,7 +228,7 @@ impl Group {
         let next = current.reconcile(target, owned, is_released)?;
         step.out.records.push(records::current(&self.id, id, &next));
         if next.state == MemberState::UnrevokedTasks {
-            self.start_timer(step, Timer::Rebalance(id.clone()), metadata.rebalance_timeout_ms);
+            step.start_timer(self.timer(Timer::Rebalance(id.clone())), metadata.rebalance_timeout_ms);
         } else {
             step.timers.cancel(&self.timer(Timer::Rebalance(id.clone())));
         }

@@ -75,10 +75,6 @@ impl Group {
         timers::Timer::Streams { group: self.id.clone(), timer }
     }
 
-    pub(super) fn start_timer(&self, step: &mut Step, timer: Timer, timeout_ms: i32) {
-        step.start_timer(self.timer(timer), timeout_ms);
-    }
-
     fn is_revoking(&self, id: &Text) -> bool {
         self.stored.current.get(id).is_some_and(|current| current.state == MemberState::UnrevokedTasks)
             && !self.stored.is_away(id)
