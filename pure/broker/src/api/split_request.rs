@@ -1,9 +1,8 @@
 //! A request of which this node handles one part, and the active controller the rest.
 
 use super::{Request, Shard, Step};
+use crate::interface::rpc::read_response;
 use crate::requests::forwarding::{Remainder, Route};
-use bytes::Bytes;
-use types::codec::{DecodeError, Reader};
 use wire::{Call, LENGTH_BYTES};
 
 pub(super) struct Split<C> {
@@ -31,16 +30,10 @@ impl<C: Call> Split<C> {
         };
         let local = local.head.slice(LENGTH_BYTES..);
         let merge = move |forwarded| {
-            let mut response = decode::<C>(forwarded, version)?;
-            merge(&mut response, decode::<C>(local, version)?);
+            let mut response = read_response::<C>(forwarded, version)?;
+            merge(&mut response, read_response::<C>(local, version)?);
             Ok(wire::encode_response(id, version, &response).buffer.freeze())
         };
         Route::Controller(Some(Remainder { frame: encode(&self.remainder), merge: Box::new(merge) }))
     }
-}
-
-fn decode<C: Call>(response: Bytes, version: i16) -> Result<C::Response, DecodeError> {
-    let mut reader = Reader::new(response);
-    wire::ResponseHeader::decode(&mut reader, C::KEY.response_header_version(version))?;
-    C::decode_response(&mut reader, version)
 }

@@ -4,7 +4,7 @@ use crate::interface::security::PeerListener;
 use bytes::{Bytes, BytesMut};
 use std::fmt;
 use types::Text;
-use types::codec::{Reader, TaggedFields};
+use types::codec::{DecodeError, Reader, TaggedFields};
 use wire::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
 use wire::{ApiKey, ApiVersionsRequest, Call, ListOffsetsRequest, RequestHeader, ResponseHeader};
 
@@ -255,8 +255,11 @@ pub(crate) fn decode_result<C: Call>(result: RpcResult) -> Result<C::Response, R
 
 /// Decodes the response to a request of type `C`.
 pub(crate) fn decode_response<C: Call>(frame: Bytes, version: i16) -> Result<C::Response, RpcError> {
+    read_response::<C>(frame, version).map_err(|error| RpcError::Malformed(error.to_string()))
+}
+
+pub(crate) fn read_response<C: Call>(frame: Bytes, version: i16) -> Result<C::Response, DecodeError> {
     let mut reader = Reader::new(frame);
-    let header = ResponseHeader::decode(&mut reader, C::KEY.response_header_version(version));
-    let response = header.and_then(|_| C::decode_response(&mut reader, version));
-    response.map_err(|error| RpcError::Malformed(error.to_string()))
+    ResponseHeader::decode(&mut reader, C::KEY.response_header_version(version))?;
+    C::decode_response(&mut reader, version)
 }
