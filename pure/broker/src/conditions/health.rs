@@ -3,6 +3,7 @@
 use crate::context::Context;
 use crate::interface::metrics::HealthIssue;
 use metadata::condition::{Cause, Condition, Demotion};
+use metadata::stop_check::Objection;
 use std::collections::BTreeSet;
 use types::NodeId;
 
@@ -23,9 +24,7 @@ pub(crate) fn health_issues(context: &Context) -> Vec<HealthIssue> {
         let text = match condition {
             Condition::Sound | Condition::Down => return None,
             Condition::Degraded(demotion) => degraded(node, demotion),
-            Condition::Maintenance(_) => format!(
-                "node {node} is in maintenance, until it has restarted and caught up or you run `vltava broker maintenance end {node}`"
-            ),
+            Condition::Maintenance(_) => Objection::maintenance(node).text,
         };
         Some(HealthIssue::note(condition.name(), text))
     };
