@@ -17,7 +17,7 @@ use bytes::Bytes;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use tree::{children, read_json};
-use types::{Text, Timestamp};
+use types::{SecurityProtocol, Text, Timestamp};
 
 /// The subtrees that an import reads.
 pub const IMPORTED_PATHS: [&str; 10] = [
@@ -97,12 +97,7 @@ pub fn cluster_id(data: &[u8]) -> Option<Text> {
 /// A broker's znode under `/brokers/ids`, in the format that Kafka's tools read.
 #[must_use]
 pub fn registration(broker: &Broker, now: Timestamp) -> Bytes {
-    let protocol = |number: i16| match number {
-        1 => "SSL",
-        2 => "SASL_PLAINTEXT",
-        3 => "SASL_SSL",
-        _ => "PLAINTEXT",
-    };
+    let protocol = |code| SecurityProtocol::ALL.into_iter().find(|it| it.code() == code).unwrap_or_default().name();
     let endpoints = || broker.endpoints.iter();
     let map: serde_json::Map<String, Value> =
         endpoints().map(|at| (at.name.to_string(), protocol(at.security_protocol).into())).collect();
