@@ -4,7 +4,7 @@ use crate::interface::rpc::{RpcError, decode_response};
 use bytes::Bytes;
 use sasl::{Credentials, Exchange, SaslMechanism};
 use types::Text;
-use wire::{Body, Call, SaslAuthenticateRequest, SaslHandshakeRequest};
+use wire::{Call, SaslAuthenticateRequest, SaslHandshakeRequest};
 
 /// From this version on, SASL tokens are wrapped in SaslAuthenticate requests.
 const HANDSHAKE: i16 = 1;
@@ -35,7 +35,8 @@ impl PeerAuthentication {
         sender: &Text,
     ) -> (PeerAuthentication, Bytes) {
         let request = SaslHandshakeRequest { mechanism: Text::from_static(mechanism.name()) };
-        (PeerAuthentication { mechanism, credentials, exchange: None }, encoded(sender, HANDSHAKE, &request))
+        let frame = wire::encode_request(0, Some(sender), HANDSHAKE, &request);
+        (PeerAuthentication { mechanism, credentials, exchange: None }, frame)
     }
 
     /// The error is for the operator.
@@ -73,11 +74,7 @@ impl PeerAuthentication {
 
 fn authenticate_request(sender: &Text, message: Vec<u8>) -> Bytes {
     let request = SaslAuthenticateRequest { auth_bytes: message.into(), ..Default::default() };
-    encoded(sender, AUTHENTICATE, &request)
-}
-
-fn encoded(sender: &Text, version: i16, request: &dyn Body) -> Bytes {
-    wire::encode_request(0, Some(sender), version, request)
+    wire::encode_request(0, Some(sender), AUTHENTICATE, &request)
 }
 
 fn read<C: Call>(frame: Bytes, version: i16) -> Result<C::Response, String> {
