@@ -6,7 +6,7 @@
 //! the last changes can be missing.
 
 use crate::position::{Position, checksum};
-use crate::znodes::after;
+use crate::znodes::{after, read_records, write_records};
 use bytes::Bytes;
 use types::codec::{DecodeError, Reader, Writer};
 use types::{LeaderEpoch, Offset};
@@ -42,7 +42,7 @@ impl LocalCopy {
         body.i32(self.position.epoch.0);
         body.text(true, &self.position.path);
         body.i64(self.position.checksum.cast_signed());
-        self.records.iter().for_each(|record| body.bytes(false, record));
+        write_records(&mut body, &self.records);
         let mut frame = Writer::default();
         frame.i64(checksum(&body.buffer).cast_signed());
         frame.bytes(false, &body.buffer);
@@ -76,9 +76,5 @@ fn frame(file: &mut Reader, formats: &[i8]) -> Result<Option<LocalCopy>, DecodeE
         path: reader.text(true)?.to_string(),
         checksum: reader.i64()?.cast_unsigned(),
     };
-    let mut records = Vec::new();
-    while reader.remaining() > 0 {
-        records.push(reader.bytes(false)?);
-    }
-    Ok(Some(LocalCopy { position, records }))
+    Ok(Some(LocalCopy { position, records: read_records(&mut reader)? }))
 }

@@ -174,14 +174,11 @@ pub(crate) fn voter(id: NodeId, registration: &[u8]) -> Option<Voter> {
     Some(Voter { id, directory: Uuid::parse(text("directory")?)?, endpoint })
 }
 
-fn write_records(writer: &mut Writer, records: &[Bytes]) {
-    for record in records {
-        writer.i32(i32::try_from(record.len()).expect("a record is small"));
-        writer.slice(record);
-    }
+pub(crate) fn write_records(writer: &mut Writer, records: &[Bytes]) {
+    records.iter().for_each(|record| writer.bytes(false, record));
 }
 
-fn read_records(reader: &mut Reader) -> Result<Vec<Bytes>, DecodeError> {
+pub(crate) fn read_records(reader: &mut Reader) -> Result<Vec<Bytes>, DecodeError> {
     let mut records = Vec::new();
     while reader.remaining() > 0 {
         let length = length(reader)?;
@@ -199,12 +196,8 @@ fn length(reader: &mut Reader) -> Result<usize, DecodeError> {
 pub(crate) fn in_parts(records: &[Bytes], part_bytes: usize) -> Vec<Bytes> {
     let mut writer = Writer::default();
     write_records(&mut writer, records);
-    let mut all = writer.buffer.freeze();
-    let mut parts = Vec::new();
-    while !all.is_empty() {
-        parts.push(all.split_to(all.len().min(part_bytes)));
-    }
-    parts
+    let all = writer.buffer.freeze();
+    all.chunks(part_bytes).map(|part| all.slice_ref(part)).collect()
 }
 
 pub(crate) fn from_parts(parts: &[Bytes]) -> Result<Vec<Bytes>, DecodeError> {
