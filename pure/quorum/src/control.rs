@@ -33,10 +33,10 @@ impl Control {
 
     pub fn encode(&self) -> Bytes {
         let mut writer = Writer::default();
+        // Every record has version 0. For LeaderChange that omits directory ids: Kafka's tools read no other.
+        writer.i16(0);
         match self {
             Control::LeaderChange { leader, voters, granting } => {
-                // Version 0, without directory ids: Kafka's tools read no other.
-                writer.i16(0);
                 writer.i32(leader.0);
                 for replicas in [voters, granting] {
                     writer.length(true, Some(replicas.len()));
@@ -46,17 +46,10 @@ impl Control {
                     }
                 }
             }
-            Control::SnapshotHeader { last_timestamp } => {
-                writer.i16(0);
-                writer.i64(last_timestamp.0);
-            }
-            Control::SnapshotFooter => writer.i16(0),
-            Control::KRaftVersion => {
-                writer.i16(0);
-                writer.i16(KRAFT_VERSION);
-            }
+            Control::SnapshotHeader { last_timestamp } => writer.i64(last_timestamp.0),
+            Control::SnapshotFooter => {}
+            Control::KRaftVersion => writer.i16(KRAFT_VERSION),
             Control::Voters(voters) => {
-                writer.i16(0);
                 writer.length(true, Some(voters.len()));
                 voters.iter().for_each(|voter| encode_voter(&mut writer, voter, voters.listener()));
             }
