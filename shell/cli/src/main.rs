@@ -40,6 +40,7 @@ enum Command {
     Migrate(commands::migrate::Migrate),
     Mirror(commands::mirror::Mirror),
     Restore(commands::restore::Restore),
+    #[command(subcommand)]
     Bucket(commands::bucket::Bucket),
     Profile(commands::profile::Profiles),
     Topic(commands::topic::Topic),

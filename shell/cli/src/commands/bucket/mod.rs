@@ -8,24 +8,18 @@ mod verify;
 
 pub use source::{Source, inspect, inspect_to_apply, time, title};
 
-use clap::{Args, Subcommand};
+use clap::Subcommand;
 use terminal::error::CliError;
 
 /// Verify the bucket, and undelete or purge deleted records.
-#[derive(Debug, Args)]
+#[derive(Debug, Subcommand)]
 #[command(after_help = "These commands need the bucket's settings, as a broker does.
 
 Examples:
   vltava bucket verify --config server.properties --read
   vltava bucket deleted --from s3://backups/kafka
   vltava bucket undelete rivers --from s3://backups/kafka")]
-pub struct Bucket {
-    #[command(subcommand)]
-    command: Command,
-}
-
-#[derive(Debug, Subcommand)]
-enum Command {
+pub enum Bucket {
     Verify(verify::Verify),
     Deleted(deleted::Deleted),
     Undelete(undelete::Undelete),
@@ -34,11 +28,11 @@ enum Command {
 
 impl Bucket {
     pub fn run(self) -> Result<(), CliError> {
-        match self.command {
-            Command::Verify(verify) => verify.run(),
-            Command::Deleted(deleted) => deleted.run(),
-            Command::Undelete(undelete) => undelete.run(),
-            Command::Purge(purge) => purge.run(),
+        match self {
+            Bucket::Verify(verify) => verify.run(),
+            Bucket::Deleted(deleted) => deleted.run(),
+            Bucket::Undelete(undelete) => undelete.run(),
+            Bucket::Purge(purge) => purge.run(),
         }
     }
 }
