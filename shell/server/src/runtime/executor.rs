@@ -1,6 +1,7 @@
-//! Creates the Tokio runtimes, each of which runs on a single thread.
+//! Creates threads and the Tokio runtimes, each of which runs on a single thread.
 
 use super::thread_load;
+use std::thread::{self, JoinHandle};
 use std::time::Duration;
 use tokio::runtime::{Builder, LocalOptions, LocalRuntime};
 
@@ -34,6 +35,10 @@ fn build(builder: &mut Builder) -> std::io::Result<LocalRuntime> {
         .thread_keep_alive(JOB_THREAD_KEPT)
         .thread_name("job")
         .build_local(LocalOptions::default())
+}
+
+pub fn spawn_thread(name: &str, run: impl FnOnce() + Send + 'static) -> Result<JoinHandle<()>, String> {
+    thread::Builder::new().name(name.to_owned()).spawn(run).map_err(|error| format!("cannot start a thread: {error}"))
 }
 
 /// Runs a task on a temporary runtime, for startup and offline tools.

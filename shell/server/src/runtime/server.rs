@@ -10,7 +10,7 @@ use crate::runtime::background::{BackgroundThread, Task, ZooKeeperTask};
 use crate::runtime::mailbox::Mail;
 use crate::runtime::shard::{Resources, SharedShard};
 use crate::runtime::shard_thread::{Event, Frontend, ShardThread};
-use crate::runtime::{startup, ticker};
+use crate::runtime::{executor, startup, ticker};
 use crate::security::audit::Audit;
 use crate::storage::disk::DirectoryLock;
 use broker::types::ShardId;
@@ -122,17 +122,17 @@ impl Server {
             tasks: spawned_tasks,
             diagnoses: diagnostics::Requests { tickets, withholds_pages },
         };
-        let background = spawn("background".to_owned(), move || background.run())?;
+        let background = executor::spawn_thread("background", move || background.run())?;
         if resources.shared.iter().any(|shard| shard.borrows) {
             let (shards, mailboxes) = (Arc::downgrade(&resources.shared), mailboxes.clone());
-            spawn("ticker".to_owned(), move || ticker::run(&shards, &mailboxes, clock))?;
+            executor::spawn_thread("ticker", move || ticker::run(&shards, &mailboxes, clock))?;
         }
         for (index, mail) in mails.into_iter().enumerate() {
             let me = ShardId(u16::try_from(index).expect("the shard count is a u16"));
             let resources = Resources { zookeeper: zookeeper.take(), ..resources.clone() };
             let thread = ShardThread { me, mail, resources, frontend: frontend.take(), events: sender.clone() };
             let name = if has_control_shard && index == 0 { "control".to_owned() } else { format!("shard-{index}") };
-            spawn(name, move || thread.run())?;
+            executor::spawn_thread(&name, move || thread.run())?;
         }
         Ok(Server {
             data_dirs: prepared.data_dirs,
@@ -269,8 +269,4 @@ fn died(shard: ShardId) -> String {
         "shard {shard} failed: see the errors above. The next start will recover the logs, as after an unclean \
          shutdown"
     )
-}
-
-fn spawn(name: String, run: impl FnOnce() + Send + 'static) -> Result<JoinHandle<()>, String> {
-    thread::Builder::new().name(name).spawn(run).map_err(|error| format!("cannot start a thread: {error}"))
 }

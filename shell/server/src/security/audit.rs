@@ -22,7 +22,7 @@
 //! the broker configs that it rejects.
 
 use crate::observability::logging::escape_controls;
-use crate::runtime::clock;
+use crate::runtime::{clock, executor};
 use crate::storage::disk::modes;
 use broker::{AuditAction, AuditDetails, AuditEvent, AuditField};
 use serde_json::{Value, json};
@@ -31,7 +31,6 @@ use std::io::Write;
 use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
-use std::thread;
 
 /// The capacity of the queue, in slots.
 const WAITING_MAX: usize = 10_000;
@@ -59,9 +58,7 @@ impl Audit {
                 let path = PathBuf::from(path);
                 let file = open(&path).map_err(|error| format!("{}={}: {error}", broker::AUDIT_LOG, path.display()))?;
                 let (sender, events) = sync_channel(WAITING_MAX);
-                let named = thread::Builder::new().name("audit".to_owned());
-                let running = named.spawn(move || write_all(&path, file, &events));
-                running.map_err(|error| format!("cannot start a thread: {error}"))?;
+                executor::spawn_thread("audit", move || write_all(&path, file, &events))?;
                 Ok(Audit::File(sender))
             }
         }

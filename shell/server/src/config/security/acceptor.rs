@@ -1,11 +1,11 @@
 //! Validates a listener's Kerberos tickets on a worker thread, so that no shard waits for the keytab or the replay cache.
 
+use crate::runtime::executor;
 use broker::sasl::KerberosRules;
 use broker::sasl::gssapi::{Accepted, Acceptor, Validation};
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, SyncSender, TryRecvError, TrySendError, sync_channel};
 use std::task::Poll;
-use std::thread;
 use vltava_client::kerberos::ServiceKey;
 
 pub const RULES: &str = "sasl.kerberos.principal.to.local.rules";
@@ -38,8 +38,7 @@ pub fn start(key: ServiceKey, rules: KerberosRules) -> Result<Arc<dyn Acceptor>,
             let _ = reply.send(outcome);
         }
     };
-    let spawned = thread::Builder::new().name("kerberos-accept".to_owned()).spawn(run);
-    spawned.map_err(|error| format!("cannot start a thread: {error}"))?;
+    executor::spawn_thread("kerberos-accept", run)?;
     Ok(Arc::new(queue))
 }
 

@@ -3,6 +3,7 @@
 //! The signing keys (JWKS) come from a file or URL and are refreshed periodically. A listener does not start without
 //! keys, issuer and audience, because it would accept forged tokens or those for other services.
 
+use crate::runtime::executor;
 use base64ct::{Base64UrlUnpadded, Encoding};
 use broker::sasl::{SaslMechanism, TokenValidator, ValidatedToken};
 use jsonwebtoken::jwk::{AlgorithmParameters, Jwk, JwkSet, KeyOperations, PublicKeyUse};
@@ -157,8 +158,7 @@ fn keep_fresh(source: Source, keys: &Arc<RwLock<JwkSet>>, refresh: Duration) -> 
             thread::sleep(pause);
         }
     };
-    let named = thread::Builder::new().name("token-keys".to_owned()).spawn(run);
-    named.map(|_| sender).map_err(|error| format!("cannot start a thread: {error}"))
+    executor::spawn_thread("token-keys", run).map(|_| sender)
 }
 
 /// As in Kafka, TLS towards the provider is configured by `ssl.*` options of the login module.
