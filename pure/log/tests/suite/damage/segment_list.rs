@@ -177,8 +177,11 @@ fn no_flip_moves_a_batch_into_offsets_that_are_known_to_be_damaged() {
     }
 }
 
+/// Changes a segment, whose batches all have the given size.
+type Damage<'a> = &'a dyn Fn(&mut Vec<u8>, usize);
+
 /// Each damage is followed by a restart. Returns the unreadable offsets, after checking that no batch is served at wrong ones.
-fn after_damages(damages: &[&dyn Fn(&mut Vec<u8>, usize)]) -> Vec<std::ops::Range<i64>> {
+fn after_damages(damages: &[Damage]) -> Vec<std::ops::Range<i64>> {
     let mut writer = Writer::new(1);
     for _ in 0..20 {
         let mut builder = Builder::new(Template::default());
