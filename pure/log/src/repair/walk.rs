@@ -36,7 +36,7 @@ pub(crate) struct Place {
     /// The offset after the last intact batch, and its epoch.
     pub after: Offset,
     pub epoch: LeaderEpoch,
-    /// That of the batches before the first damage.
+    /// That of the batches before the first damage, other than a base offset that their neighbors correct.
     pub digest: Digest,
 }
 
@@ -307,6 +307,10 @@ impl<'a, F: DiskFile> Walk<'a, F> {
         if let Some(next) = next.filter(|next| header.base_offset > after && overlaps(next)) {
             // After compaction, either of the two may be the wrong one.
             let fills_gap = next.header.base_offset.minus(after) == header.next_offset().minus(header.base_offset);
+            if fills_gap {
+                // A gap of this batch's size may also be compaction's. The digest shows that, because it then does not match.
+                self.place.digest.extend(found.position, &Header { base_offset: after, ..*header });
+            }
             return Err((if fills_gap { found.end() } else { next.end() }, misplaced()));
         }
         // Without a checkpoint, only the second batch can contradict the first.
@@ -332,7 +336,7 @@ impl<'a, F: DiskFile> Walk<'a, F> {
         self.header_at(next).ok()
     }
 
-    fn is_in_range(&self, header: &Header) -> bool {
+    pub fn is_in_range(&self, header: &Header) -> bool {
         order::check_offsets(header, self.place.after..self.limit).is_ok()
     }
 

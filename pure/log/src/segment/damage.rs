@@ -40,7 +40,7 @@ pub(crate) enum Finding {
         sums: [u32; 3],
         /// One header no longer matches the sums.
         has_changed: bool,
-        /// The start and the end of the bytes with batches that have a valid checksum, but have been out of order.
+        /// The start and the end of the bytes with batches that have a valid checksum, but whose offsets have been out of order.
         doubted: [u32; 2],
     },
     /// Any of its batches may be wrong. Further damage can hide that, so it holds until the whole segment is intact again.
@@ -64,14 +64,23 @@ impl Finding {
     ) -> Finding {
         let (damaged, mut reader) = (walk().damaged_parts(epochs), walk());
         let weight = |found: &Found| add_to_digest(0, &[found.position.into()]) | 1;
-        let (mut current, mut out_of_order) = ([0_u32; 3], NO_BYTES);
+        let (mut current, mut out_of_order, mut after) = ([0_u32; 3], NO_BYTES, Offset::ZERO);
         for found @ Found { position, header } in walk().headers() {
             let fields = add_to_digest(0, &[position.into(), header.base_offset.0, header.leader_epoch.0.into()]);
             let terms = [weight(&found), fields, fields.wrapping_mul(weight(&found))];
             current = std::array::from_fn(|at| current[at].wrapping_add(terms[at]));
-            if contains(&damaged, position) && reader.batch_at(position).is_ok() {
-                out_of_order = [out_of_order[0].min(position), found.end()];
+            // A batch outside the segment's offsets can never fit.
+            if !reader.is_in_range(&header) {
+                continue;
             }
+            if contains(&damaged, position) && reader.batch_at(position).is_ok() {
+                let is_overlapped =
+                    reader.header_at(found.end()).is_ok_and(|it| it.header.base_offset < header.next_offset());
+                if header.base_offset < after || is_overlapped {
+                    out_of_order = [out_of_order[0].min(position), found.end()];
+                }
+            }
+            after = after.max(header.next_offset());
         }
         let (sums, doubted) = match earlier {
             Some(Finding::Unlocated) => return Finding::Unlocated,

@@ -235,7 +235,35 @@ fn a_batch_that_was_out_of_order_stays_unreadable_when_its_neighbor_is_damaged_t
     // It cannot fit, is gone, or is still contradicted.
     assert_eq!(after_damages(&[&raised(5), &zeroed(4), &zeroed(1)]), [4..8, 16..24]);
     assert_eq!(after_damages(&[&moved(5, 22), &zeroed(5), &zeroed(1)]), [4..8, 20..24]);
+    assert_eq!(after_damages(&[&raised(2), &raised(6)]), [8..12, 24..28]);
     assert_eq!(after_damages(&[&moved(5, 22), &cut(8)]), [20..24, 32..36]);
+}
+
+#[test]
+fn no_single_flip_in_a_base_offset_of_a_compacted_segment_moves_a_batch() {
+    let mut writer = Writer::new(1);
+    // The first gap has the size of the batch behind it, so the next batch can move into that one's place.
+    for key in (0..30_i64).chain([1, 5, 6, 12, 15, 16, 17]).chain(30..53) {
+        let mut builder = Builder::new(Template::default());
+        builder.append(Timestamp(1000), Some(&key.to_be_bytes()), Some(&[b'v'; 20]), &[]);
+        writer.append(builder.finish(), Origin::Client);
+    }
+    writer.compact();
+    let (checkpoint, intact) = (writer.close(), files(&writer.disk));
+    let segments = Vec::from_iter(intact.iter().filter(|(path, _)| path.ends_with(".log")));
+    let all = Vec::from_iter(segments.iter().flat_map(|(_, bytes)| Batches::new(bytes).flatten().map(|it| it.1)));
+    for (path, bytes) in segments {
+        let sizes = Batches::new(bytes).flatten().map(|(_, batch)| batch.len() as u64);
+        let positions = sizes.scan(0, |end, size| Some(std::mem::replace(end, *end + size)));
+        for (position, bit) in positions.flat_map(|position| (0..6).map(move |bit| (position, bit))) {
+            let disk = disk_with(&intact);
+            disk.rot(path, position + 7, 1 << bit);
+            let mut log = checkpoint.serve(&disk, Trust::Stopped).unwrap();
+            let served = Vec::from_iter((0..60).filter_map(|from| fetch(&mut log, Offset(from)).ok()?));
+            let mut served = served.iter().flat_map(|it| Batches::new(&it.0).flatten());
+            assert!(served.all(|(_, batch)| all.contains(&batch)), "{path} {position} {bit}");
+        }
+    }
 }
 
 #[test]
