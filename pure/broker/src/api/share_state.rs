@@ -6,6 +6,7 @@
 use super::authorization::Caller;
 use super::request_limits::refuse_repeats;
 use super::{Request, Shard, ShardOp, Step};
+use crate::coordinators::share_state::rpc::{decode_batch, encode_batch};
 use crate::coordinators::share_state::{partition, reply_of};
 use crate::interface::share_state;
 use ::metadata::acl::Operation;
@@ -67,7 +68,7 @@ handler! {
     |result, state| {
         result.state_epoch = state.state_epoch;
         result.start_offset = state.start_offset.0;
-        result.state_batches = state.batches.iter().map(encode_batch).collect();
+        result.state_batches = state.batches.iter().map(|batch| encode_batch!(batch, read)).collect();
     }
 }
 
@@ -78,7 +79,7 @@ handler! {
         leader_epoch: LeaderEpoch(data.leader_epoch),
         start_offset: Offset(data.start_offset),
         delivery_complete_count: data.delivery_complete_count,
-        batches: data.state_batches.iter().map(decode_batch).collect(),
+        batches: data.state_batches.iter().map(|batch| decode_batch!(batch)).collect(),
     })
 }
 
@@ -141,24 +142,5 @@ fn local_op(shard: &Shard, command: Command) -> ShardOp {
     match partition(&shard.context, &command.key) {
         Some(at) => ShardOp::ShareState(Box::new(share_state::Op::Local { partition: at.partition, command })),
         None => ShardOp::refused(ErrorCode::NOT_COORDINATOR, String::new()),
-    }
-}
-
-fn encode_batch(batch: &StateBatch) -> read::StateBatch {
-    read::StateBatch {
-        first_offset: batch.first_offset.0,
-        last_offset: batch.last_offset.0,
-        delivery_state: batch.delivery_state,
-        delivery_count: batch.delivery_count,
-        ..Default::default()
-    }
-}
-
-fn decode_batch(batch: &wire::write_share_group_state_request::StateBatch) -> StateBatch {
-    StateBatch {
-        first_offset: Offset(batch.first_offset),
-        last_offset: Offset(batch.last_offset),
-        delivery_state: batch.delivery_state,
-        delivery_count: batch.delivery_count,
     }
 }

@@ -19,6 +19,31 @@ use wire::{
 const NETWORK_MS: u64 = 5_000;
 const LIST_OFFSETS_VERSION: i16 = 7;
 
+/// Each message's module has its own `StateBatch`, with the same fields.
+macro_rules! encode_batch {
+    ($batch:ident, $module:ident) => {
+        $module::StateBatch {
+            first_offset: $batch.first_offset.0,
+            last_offset: $batch.last_offset.0,
+            delivery_state: $batch.delivery_state,
+            delivery_count: $batch.delivery_count,
+            ..Default::default()
+        }
+    };
+}
+
+macro_rules! decode_batch {
+    ($batch:ident) => {
+        StateBatch {
+            first_offset: Offset($batch.first_offset),
+            last_offset: Offset($batch.last_offset),
+            delivery_state: $batch.delivery_state,
+            delivery_count: $batch.delivery_count,
+        }
+    };
+}
+pub(crate) use {decode_batch, encode_batch};
+
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Kind {
     Initialize,
@@ -85,22 +110,12 @@ pub(crate) fn encode(context: &Context, to: &Address, kind: Kind, group: &Text, 
             leader_epoch: state.leader_epoch.0,
             start_offset: state.start_offset.0,
             delivery_complete_count: state.delivery_complete_count,
-            state_batches: state.batches.iter().map(encode_batch).collect()
+            state_batches: state.batches.iter().map(|batch| encode_batch!(batch, write)).collect()
         }),
         Kind::Delete => request!(DeleteShareGroupStateRequest, delete::DeleteStateData, Op::Delete => {}),
         Kind::Summarize => {
             request!(ReadShareGroupStateSummaryRequest, summary::ReadStateSummaryData, Op::Summarize => {})
         }
-    }
-}
-
-fn encode_batch(batch: &StateBatch) -> write::StateBatch {
-    write::StateBatch {
-        first_offset: batch.first_offset.0,
-        last_offset: batch.last_offset.0,
-        delivery_state: batch.delivery_state,
-        delivery_count: batch.delivery_count,
-        ..Default::default()
     }
 }
 
@@ -141,7 +156,7 @@ fn decode_replies(kind: Kind, response: RpcResult) -> Result<BTreeMap<TopicParti
             leader_epoch: LeaderEpoch::NONE,
             start_offset: Offset(result.start_offset),
             delivery_complete_count: UNKNOWN_COUNT,
-            batches: result.state_batches.iter().map(decode_batch).collect(),
+            batches: result.state_batches.iter().map(|batch| decode_batch!(batch)).collect(),
         })),
         Kind::Write => collect!(WriteShareGroupStateRequest, result => None),
         Kind::Delete => collect!(DeleteShareGroupStateRequest, result => None),
@@ -154,15 +169,6 @@ fn decode_replies(kind: Kind, response: RpcResult) -> Result<BTreeMap<TopicParti
         })),
     }
     Ok(replies)
-}
-
-fn decode_batch(batch: &wire::read_share_group_state_response::StateBatch) -> StateBatch {
-    StateBatch {
-        first_offset: Offset(batch.first_offset),
-        last_offset: Offset(batch.last_offset),
-        delivery_state: batch.delivery_state,
-        delivery_count: batch.delivery_count,
-    }
 }
 
 /// ListOffsets for the high watermarks of distinct partitions, given by topic name.
