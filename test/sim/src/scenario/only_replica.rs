@@ -184,7 +184,9 @@ impl Run {
         let (mut position, mut is_located) = (0, true);
         for (header, batch) in Batches::new(segment).map_while(Result::ok) {
             if position < bytes.end && bytes.start < position + batch.len() {
-                self.damaged.extend(header.base_offset.0..header.next_offset().0);
+                // An earlier flip can have given this header any offsets.
+                let offsets = header.base_offset.0..header.next_offset().0;
+                self.damaged.extend(self.offsets_of(path).filter(|offset| offsets.contains(offset)));
                 is_located &= bytes.len() > 1 || bytes.start >= position + 16;
             }
             is_located &= record::crc_matches(batch);
