@@ -1,7 +1,7 @@
 //! Finding records by their timestamp.
 
 use crate::segment::batches::BatchReader;
-use crate::segment::scan::{Found, Scan};
+use crate::segment::scan::Found;
 use crate::segment::{PartitionDir, log_path};
 use crate::{Disk, DiskFile, Error, Log};
 use record::Header;
@@ -67,7 +67,7 @@ impl<D: Disk> Log<D> {
         let Some(first) = self.segments[at].find(dir, start)? else { return Ok(None) };
         let (file, segment, mut largest) = (self.file(at)?, &self.segments[at], None);
         let path = || log_path(PartitionDir { disk: &self.disk, path: &self.identity.folder }, segment.base);
-        let mut scan = Scan::new(&file, first.position, segment.bytes).skipping(segment.damaged());
+        let mut scan = segment.scan(&file, first.position);
         while let Some(Found { position, header }) = scan.next().map_err(|stop| stop.into_error(path))? {
             let timestamp = match header.base_offset < self.start {
                 _ if header.record_count == 0 => None,

@@ -62,6 +62,9 @@ impl Finding {
         epochs: &KnownEpochs,
         earlier: Option<Finding>,
     ) -> Finding {
+        if earlier == Some(Finding::Unlocated) {
+            return Finding::Unlocated;
+        }
         let (damaged, mut reader) = (walk().damaged_parts(epochs), walk());
         let weight = |found: &Found| add_to_digest(0, &[found.position.into()]) | 1;
         let (mut current, mut out_of_order, mut after) = ([0_u32; 3], NO_BYTES, Offset::ZERO);
@@ -83,7 +86,6 @@ impl Finding {
             after = after.max(header.next_offset());
         }
         let (sums, doubted) = match earlier {
-            Some(Finding::Unlocated) => return Finding::Unlocated,
             // The sums can be compared only if the same headers are legible as before.
             Some(Finding::Located { sums, doubted, .. }) if sums[0] == current[0] && sums != current => {
                 let [fields, product] = [1, 2].map(|at| current[at].wrapping_sub(sums[at]));
@@ -95,7 +97,7 @@ impl Finding {
             }
             Some(Finding::Located { sums, has_changed: true, .. }) if sums == current => (sums, NO_BYTES),
             Some(Finding::Located { doubted, .. }) => (current, doubted),
-            None => (current, NO_BYTES),
+            Some(Finding::Unlocated) | None => (current, NO_BYTES),
         };
         let [start, end] = [doubted[0].min(out_of_order[0]), doubted[1].max(out_of_order[1])];
         let passes_at = damaged.iter().fold(start, |at, bytes| if bytes.contains(&at) { bytes.end } else { at });
