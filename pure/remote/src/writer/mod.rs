@@ -93,76 +93,52 @@ pub(crate) enum Outcome<F> {
     Swept(Result<Swept>),
 }
 
-pub(crate) struct Writer<D: Disk> {
-    pub token: u64,
-    pub epoch: LeaderEpoch,
-    pub is_read_only: bool,
-    /// The log may have another history than the bucket, so it must take nothing from there.
-    pub is_disputed: bool,
-    pub rewind: Option<Rewind>,
-    cut: Option<Box<failback::Attempt>>,
-    /// The records that the log has left to the bucket, while its manifest lacks them.
-    required: Option<Uploaded>,
-    phase: Phase,
-    /// The last id that was assigned.
-    last_id: ObjectId,
-    /// A `step` is running.
-    is_busy: bool,
-    backoff: Backoff,
-    /// The manifest that the next commit replaces.
-    previous: View,
-    commit: Option<Commit>,
-    splice: Option<Splice>,
-    /// The segments and pages to upload again.
-    damaged: Vec<Extent>,
-    /// The last segment whose index an upload could not build on.
-    unreadable: Option<ObjectId>,
-    pub samples: Samples,
-    upload: Option<Upload<D::File>>,
-    schedule: Schedule,
-    /// The copy of a compacted log that replaces the manifest once it is complete.
-    rebuild: Option<Manifest>,
-    /// Compaction keeps the tombstones that are not uploaded.
-    keeps_tombstones: bool,
-    /// The log end offset at that time, if there was a copy. Compaction may have removed any tombstone below it: the cleaner's
-    /// offset does not survive a crash, and a replica that copied a compacted log has none.
-    unprotected_end: Offset,
-    /// The log end offset when it began to write. Another replica may have compacted up to there.
-    inherited_end: Offset,
-    /// The highest offset that DeleteRecords has asked for, or may have asked an earlier leader for.
-    pub deletion: Offset,
-    garbage: Garbage,
+types::with_defaults! {
+    pub(crate) struct Writer<D: Disk> {
+        pub token: u64 = 0,
+        pub epoch: LeaderEpoch = LeaderEpoch::NONE,
+        pub is_read_only: bool = false,
+        /// The log may have another history than the bucket, so it must take nothing from there.
+        pub is_disputed: bool = false,
+        pub rewind: Option<Rewind> = None,
+        cut: Option<Box<failback::Attempt>> = None,
+        /// The records that the log has left to the bucket, while its manifest lacks them.
+        required: Option<Uploaded> = None,
+        phase: Phase = Phase::Survey { is_passive: false },
+        /// The last id that was assigned.
+        last_id: ObjectId = ObjectId::default(),
+        /// A `step` is running.
+        is_busy: bool = false,
+        backoff: Backoff = Backoff::default(),
+        /// The manifest that the next commit replaces.
+        previous: View = View::default(),
+        commit: Option<Commit> = None,
+        splice: Option<Splice> = None,
+        /// The segments and pages to upload again.
+        damaged: Vec<Extent> = Vec::new(),
+        /// The last segment whose index an upload could not build on.
+        unreadable: Option<ObjectId> = None,
+        pub samples: Samples = Samples::default(),
+        upload: Option<Upload<D::File>> = None,
+        schedule: Schedule = Schedule::default(),
+        /// The copy of a compacted log that replaces the manifest once it is complete.
+        rebuild: Option<Manifest> = None,
+        /// Compaction keeps the tombstones that are not uploaded.
+        keeps_tombstones: bool = false,
+        /// The log end offset at that time, if there was a copy. Compaction may have removed any tombstone below it:
+        /// the cleaner's offset does not survive a crash, and a replica that copied a compacted log has none.
+        unprotected_end: Offset = Offset::ZERO,
+        /// The log end offset when it began to write. Another replica may have compacted up to there.
+        inherited_end: Offset = Offset::ZERO,
+        /// The highest offset that DeleteRecords has asked for, or may have asked an earlier leader for.
+        pub deletion: Offset = Offset::ZERO,
+        garbage: Garbage = Garbage::default(),
+    }
 }
 
 impl<D: Disk> Writer<D> {
     pub fn new(token: u64, epoch: LeaderEpoch, is_read_only: bool) -> Writer<D> {
-        Writer {
-            token,
-            epoch,
-            is_read_only,
-            is_disputed: false,
-            rewind: None,
-            cut: None,
-            required: None,
-            phase: Phase::Survey { is_passive: false },
-            last_id: ObjectId::default(),
-            is_busy: false,
-            backoff: Backoff::default(),
-            previous: View::default(),
-            commit: None,
-            splice: None,
-            damaged: Vec::new(),
-            unreadable: None,
-            samples: Samples::default(),
-            upload: None,
-            schedule: Schedule::default(),
-            rebuild: None,
-            keeps_tombstones: false,
-            unprotected_end: Offset::ZERO,
-            inherited_end: Offset::ZERO,
-            deletion: Offset::ZERO,
-            garbage: Garbage::default(),
-        }
+        Writer { token, epoch, is_read_only, ..Writer::default() }
     }
 
     /// Whether no earlier leader can add to the manifest any more, or this one will not write at all.
