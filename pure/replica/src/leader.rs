@@ -37,26 +37,28 @@ use types::{BrokerEpoch, Instant, NodeId, Offset};
 /// Kafka's default `replica.lag.time.max.ms`, used until the caller passes another.
 const LAG_MAX_MS: u64 = 30_000;
 
-/// The state of a leader replica.
-pub(crate) struct LeaderState {
-    /// The ISR that the controller has committed.
-    pub isr: Vec<NodeId>,
-    /// The proposed ISR change whose result is not known yet.
-    pub proposal: Option<Proposal>,
-    /// All replicas but this one.
-    pub followers: Vec<Progress>,
-    /// The log end offset at the start of this epoch. Until the high watermark reaches it, the latest offset for
-    /// clients is unknown.
-    pub epoch_start: Offset,
-    /// When this leader epoch began.
-    pub since: Instant,
-    pub lag_max_ms: u64,
-    /// Until then, a batch that arrives before its predecessor gets a retriable error.
-    pub sequence_grace_until: Instant,
-    /// The leadership check that a fetch beyond the log end or a sequence gap triggers.
-    pub leadership_check: LeadershipCheck,
-    /// The controller lists eligible replicas outside an ISR that is large enough to commit.
-    pub has_eligible: bool,
+types::with_defaults! {
+    /// The state of a leader replica.
+    pub(crate) struct LeaderState {
+        /// The ISR that the controller has committed.
+        pub isr: Vec<NodeId> = Vec::new(),
+        /// The proposed ISR change whose result is not known yet.
+        pub proposal: Option<Proposal> = None,
+        /// All replicas but this one.
+        pub followers: Vec<Progress> = Vec::new(),
+        /// The log end offset at the start of this epoch. Until the high watermark reaches it, the latest offset for
+        /// clients is unknown.
+        pub epoch_start: Offset = Offset::ZERO,
+        /// When this leader epoch began.
+        pub since: Instant = Instant(0),
+        pub lag_max_ms: u64 = LAG_MAX_MS,
+        /// Until then, a batch that arrives before its predecessor gets a retriable error.
+        pub sequence_grace_until: Instant = Instant(0),
+        /// The leadership check that a fetch beyond the log end or a sequence gap triggers.
+        pub leadership_check: LeadershipCheck = LeadershipCheck::None,
+        /// The controller lists eligible replicas outside an ISR that is large enough to commit.
+        pub has_eligible: bool = false,
+    }
 }
 
 /// Confirms leadership when a client knows of records beyond the log end. A deposed leader that is cut off from the controller
@@ -76,44 +78,34 @@ pub(crate) enum LeadershipCheck {
 /// How long a confirmation is valid, so that the consumer has time to retry.
 const SETTLED_MS: u64 = 5_000;
 
-/// A follower's state, from its fetches in this leader epoch.
-#[derive(Clone, Debug, Default)]
-pub(crate) struct Progress {
-    pub id: NodeId,
-    pub broker_epoch: BrokerEpoch,
-    /// Its log end offset; -1 until it fetches.
-    pub log_end: Offset,
-    pub log_start: Offset,
-    pub fetched_at: Option<Instant>,
-    /// The fetch session of its last fetch, if that reads only the partitions that have changed.
-    pub session: Option<i32>,
-    /// When that session was last known to be active.
-    pub polled_at: Option<Instant>,
-    /// The leader's log end offset at its last fetch.
-    end_when_fetched: Offset,
-    /// When it was last caught up with the leader.
-    pub caught_up_at: Option<Instant>,
-    /// The controller would accept it into the ISR.
-    pub eligible: bool,
-    /// It is about to join the ISR. The high watermark waits for it, or it might never catch up.
-    pub joining: bool,
-    /// When `joining` last became true. The high watermark did not wait for it before, so earlier lag is no delay.
-    pub joining_since: Instant,
+types::with_defaults! {
+    /// A follower's state, from its fetches in this leader epoch.
+    #[derive(Clone, Debug)]
+    pub(crate) struct Progress {
+        pub id: NodeId = NodeId(-1),
+        pub broker_epoch: BrokerEpoch = BrokerEpoch::NONE,
+        /// Its log end offset; -1 until it fetches.
+        pub log_end: Offset = Offset::NONE,
+        pub log_start: Offset = Offset::NONE,
+        pub fetched_at: Option<Instant> = None,
+        /// The fetch session of its last fetch, if that reads only the partitions that have changed.
+        pub session: Option<i32> = None,
+        /// When that session was last known to be active.
+        pub polled_at: Option<Instant> = None,
+        /// The leader's log end offset at its last fetch.
+        end_when_fetched: Offset = Offset::NONE,
+        /// When it was last caught up with the leader.
+        pub caught_up_at: Option<Instant> = None,
+        /// The controller would accept it into the ISR.
+        pub eligible: bool = false,
+        /// It is about to join the ISR. The high watermark waits for it, or it might never catch up.
+        pub joining: bool = false,
+        /// When `joining` last became true. The high watermark did not wait for it before, so earlier lag is no delay.
+        pub joining_since: Instant = Instant(0),
+    }
 }
 
 impl Progress {
-    fn new(id: NodeId, caught_up_at: Option<Instant>) -> Progress {
-        Progress {
-            id,
-            broker_epoch: BrokerEpoch::NONE,
-            log_end: Offset::NONE,
-            log_start: Offset::NONE,
-            end_when_fetched: Offset::NONE,
-            caught_up_at,
-            ..Progress::default()
-        }
-    }
-
     /// Whether it has all records, or was caught up recently and is still fetching.
     pub(crate) fn is_caught_up(&self, now: Instant, end: Offset, lag_max_ms: u64) -> bool {
         let is_recent = |at: Instant| now.ms_since(at) <= lag_max_ms;
@@ -154,19 +146,8 @@ impl LeaderState {
         epoch_start: Offset,
         was_follower: bool,
     ) -> LeaderState {
-        let (isr, followers) = (Vec::new(), Vec::new());
         let sequence_grace_until = if was_follower { now.plus_ms(SEQUENCE_GRACE_MS) } else { now };
-        let mut leading = LeaderState {
-            isr,
-            proposal: None,
-            followers,
-            epoch_start,
-            since: now,
-            lag_max_ms: LAG_MAX_MS,
-            sequence_grace_until,
-            leadership_check: LeadershipCheck::None,
-            has_eligible: false,
-        };
+        let mut leading = LeaderState { epoch_start, since: now, sequence_grace_until, ..LeaderState::default() };
         leading.update(me, now, leadership);
         leading
     }
@@ -182,7 +163,11 @@ impl LeaderState {
         others.dedup();
         let known = |id: NodeId| self.followers.iter().find(|follower| follower.id == id).cloned();
         // In a new epoch, each ISR member starts as caught up, so that it has time to fetch.
-        let begin = |id: NodeId| Progress::new(id, leadership.isr.contains(&id).then_some(now));
+        let begin = |id: NodeId| Progress {
+            id,
+            caught_up_at: leadership.isr.contains(&id).then_some(now),
+            ..Progress::default()
+        };
         self.followers = others.into_iter().map(|id| known(id).unwrap_or_else(|| begin(id))).collect();
         self.settle(now);
     }
