@@ -24,23 +24,16 @@ impl ElectionState {
 
     fn encode(&self, static_voters: Option<&VoterSet>) -> String {
         let id = |node: Option<NodeId>| node.map_or(-1, |node| node.0);
+        let (leader, epoch, voted) = (id(self.leader), self.epoch, id(self.voted.map(|voted| voted.id)));
+        let election = format!(r#""leaderId":{leader},"leaderEpoch":{epoch},"votedId":{voted}"#);
         if let Some(voters) = static_voters {
-            let voters: Vec<String> = voters.iter().map(|voter| format!(r#"{{"voterId":{}}}"#, voter.id)).collect();
+            let voters = Vec::from_iter(voters.iter().map(|voter| format!(r#"{{"voterId":{}}}"#, voter.id))).join(",");
             return format!(
-                r#"{{"clusterId":"","leaderId":{},"leaderEpoch":{},"votedId":{},"appliedOffset":0,"currentVoters":[{}],"data_version":0}}"#,
-                id(self.leader),
-                self.epoch,
-                id(self.voted.map(|voted| voted.id)),
-                voters.join(","),
+                r#"{{"clusterId":"",{election},"appliedOffset":0,"currentVoters":[{voters}],"data_version":0}}"#
             );
         }
         let directory = self.voted.map_or(Uuid::ZERO, |voted| voted.directory);
-        format!(
-            r#"{{"leaderId":{},"leaderEpoch":{},"votedId":{},"votedDirectoryId":"{directory}","data_version":1}}"#,
-            id(self.leader),
-            self.epoch,
-            id(self.voted.map(|voted| voted.id)),
-        )
+        format!(r#"{{{election},"votedDirectoryId":"{directory}","data_version":1}}"#)
     }
 
     fn decode(text: &str) -> Option<ElectionState> {
