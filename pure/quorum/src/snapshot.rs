@@ -144,11 +144,3 @@ pub(crate) fn load<D: Disk>(disk: &D, id: SnapshotId, listener: Option<&Text>) -
     let bytes = disk.read_small(&path, BYTES_MAX).map_err(|error| error.to_string())?;
     decode(id, &bytes, listener).map_err(|why| format!("{} is corrupt: {why}", disk.describe(&path)))
 }
-
-/// Removes all snapshots but this one.
-pub(crate) fn remove_others<D: Disk>(disk: &D, kept: SnapshotId) -> Result<(), String> {
-    for id in list(disk)?.into_iter().filter(|id| *id != kept) {
-        disk.remove(&path(id)).map_err(|error| error.to_string())?;
-    }
-    Ok(())
-}

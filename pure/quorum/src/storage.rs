@@ -597,10 +597,10 @@ impl<D: Disk> Storage<D> {
     }
 
     pub fn remove_older_snapshots(&self) {
-        if let Some(id) = self.snapshot {
-            // One that cannot be removed now is removed after the next snapshot.
-            drop(snapshot::remove_others(&self.disk, id));
-        }
+        let Some(kept) = self.snapshot else { return };
+        let mut others = snapshot::list(&self.disk).unwrap_or_default().into_iter().filter(|id| *id != kept);
+        // One that cannot be removed now is removed after the next snapshot.
+        drop(others.try_for_each(|id| self.disk.remove(&snapshot::path(id))));
     }
 
     /// Replaces the whole log with the leader's snapshot.
