@@ -362,8 +362,7 @@ impl<D: Disk> Quorum<D> {
             Role::Candidate(ballot) => (false, ballot),
             Role::Unattached(_) | Role::Follower(_) | Role::Leader(_) | Role::Resigned(_) => return,
         };
-        let due: Vec<NodeId> = ballot.due.iter().filter(|(_, at)| **at <= now.at).map(|(node, _)| *node).collect();
-        ballot.due.retain(|_, at| *at > now.at);
+        let due: Vec<NodeId> = ballot.due.extract_if(.., |_, at| *at <= now.at).map(|(node, _)| node).collect();
         for node in due {
             let Some(voter) = self.storage.voters().get(node).cloned() else { continue };
             let vote = Vote {

@@ -340,12 +340,9 @@ impl<D: Disk> Quorum<D> {
 
     /// Runs the timers that are due, after every input.
     fn drive(&mut self, now: Now) {
-        let late: Vec<u64> =
-            self.sent.iter().filter(|(_, sent)| sent.deadline <= now.at).map(|(token, _)| *token).collect();
-        for token in late {
-            if let Some(sent) = self.sent.remove(&token) {
-                self.on_failed(now, token, sent);
-            }
+        let late: Vec<_> = self.sent.extract_if(.., |_, sent| sent.deadline <= now.at).collect();
+        for (token, sent) in late {
+            self.on_failed(now, token, sent);
         }
         if now.at >= self.tick_at && !self.failed {
             self.tick_at = now.at.plus_ms(TICK_MS);
