@@ -41,12 +41,9 @@ impl Shard {
         };
         // What fails is planned again.
         self.run_internal(shard_op, move |shard, _| {
-            shard
-                .balancing
-                .balancer
-                .iter_mut()
-                .filter(|it| it.epoch == epoch)
-                .for_each(|it| it.acted(shard.context.now.at));
+            if let Some(balancer) = shard.balancing.balancer.as_mut().filter(|it| it.epoch == epoch) {
+                balancer.acted(shard.context.now.at);
+            }
         });
     }
 

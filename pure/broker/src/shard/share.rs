@@ -42,10 +42,8 @@ impl Shard {
                     self.run(INTERNAL, step);
                 }
                 Event::CreateTopic(topic) => {
-                    self.run_for_dead_letters(
-                        id,
-                        ShardOp::Controller(Box::new(ControllerOp::CreateInternal(vec![topic]))),
-                    );
+                    let create = ControllerOp::CreateInternal(vec![topic]);
+                    self.run_for_dead_letters(id, ShardOp::Controller(Box::new(create)));
                 }
                 Event::Produce { partition, records } => self.produce_dead_letters(id, partition, records),
             }

@@ -75,9 +75,7 @@ impl Shard {
         let (node, duration_ms) = (self.context.node.id, OWN_DURATION_MS);
         let request = MaintenanceRequest { node, holder: 0, duration_ms, takes_over: true, allows_downtime: true };
         let shard_op = ShardOp::Controller(Box::new(ControllerOp::AlterMaintenance(request)));
-        self.run_internal(shard_op, |shard, outcome| {
-            shard.on_own_reservation(outcome);
-        });
+        self.run_internal(shard_op, Shard::on_own_reservation);
     }
 
     fn on_own_reservation(&mut self, outcome: Outcome) {
