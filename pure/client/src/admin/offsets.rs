@@ -143,12 +143,8 @@ impl AdminRequest for CommittedOffsetsOfGroups<'_> {
             Ok(found.map(|(partition, at)| (partition, at.offset)).collect())
         };
         if response.groups.is_empty() {
-            return Ok(self
-                .groups
-                .first()
-                .map(|id| (id.clone(), offsets(response.error_code, &response)))
-                .into_iter()
-                .collect());
+            let only = self.groups.first().map(|id| (id.clone(), offsets(response.error_code, &response)));
+            return Ok(Vec::from_iter(only));
         }
         let each = response.groups.into_iter().map(|group| {
             let (id, code) = (group.group_id.clone(), group.error_code);

@@ -57,9 +57,7 @@ impl Transaction {
                 self.phase = match self.phase {
                     Phase::Initializing => Phase::Ready(None),
                     Phase::Renewing(ended) => Phase::Ready(Some(ended)),
-                    phase @ (Phase::New | Phase::Ready(_) | Phase::Open | Phase::Ending(_)) => {
-                        return self.phase = phase;
-                    }
+                    Phase::New | Phase::Ready(_) | Phase::Open | Phase::Ending(_) => return,
                 };
                 self.is_v2 = context.cluster.transaction_version() >= 2;
             }
