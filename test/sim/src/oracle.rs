@@ -615,8 +615,9 @@ impl Oracle {
             let start =
                 if nature.has_retention { last.keys().next().map_or(end, |first| start.max(*first)) } else { start };
             let end = last.keys().next_back().map_or(end, |newest| end.max(newest.next()));
-            let count = i64::try_from(last.range(start..).count()).expect("few");
-            assert_eq!(count, end.minus(start), "{topic}-{partition} has gaps between {start} and {end}");
+            assert!(start <= end, "{topic}-{partition} begins at {start}, but ends at {end}");
+            let missing = Vec::from_iter((start.0..end.0).filter(|offset| !last.contains_key(&Offset(*offset))));
+            assert!(missing.is_empty(), "{topic}-{partition} lacks the offsets {missing:?} between {start} and {end}");
             for (offset, id) in facts.acknowledged.range(start..) {
                 let there = last.get(offset).map(|(id, _)| *id);
                 assert_eq!(there, Some(*id), "{topic}-{partition} lost the acknowledged record at {offset}");

@@ -14,9 +14,13 @@ use wire::*;
 const BROKER: i8 = 4;
 const TOPIC: i8 = 2;
 
-fn create(brokers: &mut Brokers, replicas: &[i32]) {
-    let assignment = create_topics_request::CreatableReplicaAssignment {
-        partition_index: 0,
+pub fn create(brokers: &mut Brokers, replicas: &[i32]) {
+    create_partitions(brokers, 1, replicas);
+}
+
+fn create_partitions(brokers: &mut Brokers, count: i32, replicas: &[i32]) {
+    let assignment = |partition_index| create_topics_request::CreatableReplicaAssignment {
+        partition_index,
         broker_ids: replicas.to_vec(),
         ..Default::default()
     };
@@ -24,7 +28,7 @@ fn create(brokers: &mut Brokers, replicas: &[i32]) {
         name: Text::from("t"),
         num_partitions: -1,
         replication_factor: -1,
-        assignments: vec![assignment],
+        assignments: (0..count).map(assignment).collect(),
         ..Default::default()
     };
     let request = CreateTopicsRequest { topics: vec![wanted], timeout_ms: 1000, ..Default::default() };
@@ -34,9 +38,13 @@ fn create(brokers: &mut Brokers, replicas: &[i32]) {
 
 /// Produces with acks=all.
 fn produce(brokers: &mut Brokers, node: i32) -> ErrorCode {
+    produce_to(brokers, node, 0)
+}
+
+fn produce_to(brokers: &mut Brokers, node: i32, index: i32) -> ErrorCode {
     let mut builder = Builder::new(Template::default());
     builder.append(Timestamp(1_700_000_000_000), None, Some(b"value"), &[]);
-    let data = PartitionProduceData { index: 0, records: Some(Records::Bytes(builder.finish())), ..Default::default() };
+    let data = PartitionProduceData { index, records: Some(Records::Bytes(builder.finish())), ..Default::default() };
     let topic = TopicProduceData { name: Text::from("t"), partition_data: vec![data], ..Default::default() };
     let request = ProduceRequest { acks: -1, timeout_ms: 5000, topic_data: vec![topic], ..Default::default() };
     brokers.exchange(node, 9, &request).responses[0].partition_responses[0].error_code
@@ -75,8 +83,17 @@ fn set_minimum(brokers: &mut Brokers, kind: i8, name: &str, value: &str) -> (Err
 }
 
 fn reassign(brokers: &mut Brokers, replicas: &[i32]) {
-    let partition = ReassignablePartition { replicas: Some(replicas.to_vec()), ..Default::default() };
-    let topics = vec![ReassignableTopic { name: Text::from("t"), partitions: vec![partition], ..Default::default() }];
+    reassign_partitions(brokers, 1, replicas);
+}
+
+fn reassign_partitions(brokers: &mut Brokers, count: i32, replicas: &[i32]) {
+    let partition = |partition_index| ReassignablePartition {
+        partition_index,
+        replicas: Some(replicas.to_vec()),
+        ..Default::default()
+    };
+    let partitions = (0..count).map(partition).collect();
+    let topics = vec![ReassignableTopic { name: Text::from("t"), partitions, ..Default::default() }];
     let request = AlterPartitionReassignmentsRequest { topics, timeout_ms: 5000, ..Default::default() };
     let response = brokers.exchange(1, 0, &request);
     assert_eq!(response.responses[0].partitions[0].error_code, ErrorCode::NONE);
@@ -144,4 +161,27 @@ fn shrinking_the_replica_set_does_not_leave_a_single_copy() {
     done.isr_nodes.sort_unstable();
     assert_eq!((done.replica_nodes, done.isr_nodes), (vec![3, 5], vec![3, 5]));
     assert_eq!(count(&mut brokers, done.leader_id), Ok(1));
+}
+
+/// A response from the middle of the log arrives after its replica was removed and added again. The second partition is
+/// still empty by then, because the leader returns only one batch for the first request of both.
+#[test]
+fn a_replica_that_is_added_again_ignores_the_response_to_its_earlier_copy() {
+    let mut brokers = Brokers::start(3, 1, 1, &[("replica.fetch.max.bytes", "100")]);
+    create_partitions(&mut brokers, 2, &[2]);
+    for index in [0, 1].repeat(5) {
+        assert_eq!(produce_to(&mut brokers, 2, index), ErrorCode::NONE);
+    }
+    brokers.copy_delay_ms = 4000;
+    reassign_partitions(&mut brokers, 2, &[2, 3]);
+    brokers.sleep_ms(4000);
+    reassign_partitions(&mut brokers, 2, &[2]);
+    reassign_partitions(&mut brokers, 2, &[2, 3]);
+    brokers.copy_delay_ms = 0;
+    brokers.sleep_ms(5000);
+    assert_eq!(partition(&mut brokers).isr_nodes, [2, 3]);
+    for path in ["t-0/00000000000000000000.log", "t-1/00000000000000000000.log"] {
+        let [leaders, copy] = [1, 2].map(|at| brokers.disks[at][0].files().into_iter().find(|(name, _)| name == path));
+        assert_eq!(copy.expect("it was copied"), leaders.expect("it was written"));
+    }
 }

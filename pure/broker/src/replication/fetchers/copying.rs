@@ -74,13 +74,17 @@ impl Replication {
         let Some(part) = fetcher.parts.get_mut(&partition) else { return };
         let was_copying = part.stage == Stage::Copying;
         part.stage = if needs_copy { Stage::Copying } else { Stage::Live };
+        if needs_copy != was_copying {
+            // The other connection has not requested this position. Its next response can be for another one, if the replica was
+            // removed and added again while that request was in flight.
+            part.requested = None;
+        }
         if needs_copy && !was_copying {
             fetcher.forgotten.insert(partition);
             fetcher.copier.queue.push_back(partition);
             fetcher.copier.ready_at = context.now.at;
             self.copy_at = Some(context.now.at);
         } else if was_copying && !needs_copy {
-            part.requested = None;
             fetcher.copier.remove(partition);
             fetcher.changed.insert(partition);
         } else if !needs_copy && is_being_added(context, partition) {

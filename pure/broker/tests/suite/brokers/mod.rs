@@ -72,6 +72,8 @@ pub struct Brokers {
     pub dropped: Option<wire::ApiKey>,
     /// As `dropped`, for the requests that one broker sends.
     pub dropped_from: Option<(usize, wire::ApiKey)>,
+    /// Delays the responses to Fetch requests without a session, with which a new replica copies old records.
+    pub copy_delay_ms: u64,
     /// Connection attempts to brokers that are down.
     pub refused_dials: i64,
     /// Brokers get no response at this port, as behind a firewall.

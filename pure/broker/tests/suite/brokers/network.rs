@@ -5,7 +5,7 @@ use broker::in_memory::Event;
 use broker::{ConnId, Input, LinkId};
 use bytes::Bytes;
 use log::MemoryDisk;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use types::Instant;
 
@@ -18,6 +18,8 @@ pub struct Network {
     links: BTreeMap<(Place, LinkId), ConnId>,
     /// The port that each link has dialed.
     ports: BTreeMap<ConnId, u16>,
+    /// The connections that `copy_delay_ms` applies to.
+    copying: BTreeSet<ConnId>,
 }
 
 pub enum Delivery {
@@ -64,7 +66,8 @@ impl Brokers {
             Event::Response { connection, frame: Ok(frame) } => {
                 let announced = i32::from_be_bytes(frame[..4].try_into().expect("four bytes"));
                 assert_eq!(frame.len() - 4, usize::try_from(announced).expect("a length"));
-                self.transmit(1, Delivery::Response(connection, frame));
+                let delay_ms = if self.network.copying.contains(&connection) { self.copy_delay_ms } else { 0 };
+                self.transmit(1 + delay_ms, Delivery::Response(connection, frame));
             }
             Event::Response { connection, frame: Err(error) } => {
                 assert!(!self.is_single, "failed to read a response: {error}");
@@ -83,6 +86,9 @@ impl Brokers {
                 if let Some(connection) = self.network.links.get(&(place, link)).filter(|_| !is_dropped)
                     && self.network.ports.get(connection).copied() != self.blocked_port
                 {
+                    if self.copy_delay_ms > 0 && is_copy(&frame) {
+                        self.network.copying.insert(*connection);
+                    }
                     self.transmit(2, Delivery::Request(*connection, frame.slice(4..)));
                 }
             }
@@ -208,6 +214,15 @@ impl Brokers {
 
 pub fn loopback(port: u16) -> SocketAddr {
     SocketAddr::from(([127, 0, 0, 1], port))
+}
+
+fn is_copy(frame: &Bytes) -> bool {
+    let mut reader = types::codec::Reader::new(frame.slice(4..));
+    let (key, header) = wire::RequestHeader::read(&mut reader).expect("a header");
+    let mut fetch =
+        || <wire::FetchRequest as wire::Call>::decode(&mut reader, header.request_api_version).expect("a request");
+    let is_copy = |it: wire::FetchRequest| it.session_epoch == -1 && it.replica_state.replica_epoch >= 0;
+    key == wire::ApiKey::Fetch && is_copy(fetch())
 }
 
 fn without_tagged_fields(frame: Bytes) -> Bytes {
