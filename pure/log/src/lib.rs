@@ -50,5 +50,6 @@ pub use remote::recall::Recall;
 pub use segment::legacy::has_legacy_messages;
 pub use segment::list::SegmentList;
 pub use segment::txn_index::AbortedRange;
+pub use state::Generation;
 pub use write::append::{Appended, Origin};
 pub use write::sync::{SyncJob, Synced};

@@ -24,7 +24,9 @@ pub struct Driver {
     queue: VecDeque<(usize, Input<MemoryDisk>)>,
     /// A shard that handles no input, and the inputs that wait for it.
     blocked: Option<(usize, Vec<Input<MemoryDisk>>)>,
-    held_reads: VecDeque<(usize, Input<MemoryDisk>)>,
+    /// A read runs only once it is released, so its file may have changed. A refresh runs at once, and its result waits.
+    held_reads: VecDeque<(usize, Ticket, Job<MemoryDisk>)>,
+    held_refreshes: VecDeque<(usize, Input<MemoryDisk>)>,
     held_jobs: Vec<(usize, Ticket, Job<MemoryDisk>)>,
     /// `None` unless jobs are deferred.
     deferred_jobs: Option<VecDeque<(usize, Ticket, Job<MemoryDisk>)>>,
@@ -79,6 +81,7 @@ impl Driver {
             queue: VecDeque::new(),
             blocked: None,
             held_reads: VecDeque::new(),
+            held_refreshes: VecDeque::new(),
             held_jobs: Vec::new(),
             deferred_jobs: None,
         })
@@ -183,9 +186,11 @@ impl Driver {
             self.held_jobs.push((shard, ticket, job));
             return;
         }
-        let is_held = self.hold.reads && matches!(job, Job::Read(_))
-            || self.hold.schema_refreshes && matches!(job, Job::RefreshSchemas(_));
-        let queue = if is_held { &mut self.held_reads } else { &mut self.queue };
+        if self.hold.reads && matches!(job, Job::Read(_)) {
+            return self.held_reads.push_back((shard, ticket, job));
+        }
+        let is_held = self.hold.schema_refreshes && matches!(job, Job::RefreshSchemas(_));
+        let queue = if is_held { &mut self.held_refreshes } else { &mut self.queue };
         queue.push_back((shard, Input::JobDone { ticket, done: job.run() }));
     }
 
@@ -202,7 +207,9 @@ impl Driver {
 
     /// Queues the result of the oldest held read job. Returns `false` if there is none.
     pub fn release_read(&mut self) -> bool {
-        self.held_reads.pop_front().map(|done| self.queue.push_back(done)).is_some()
+        let read =
+            self.held_reads.pop_front().map(|(shard, ticket, job)| (shard, Input::JobDone { ticket, done: job.run() }));
+        read.or_else(|| self.held_refreshes.pop_front()).map(|done| self.queue.push_back(done)).is_some()
     }
 
     /// Runs the held jobs, queues their results and returns their number.

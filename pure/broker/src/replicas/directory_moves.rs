@@ -105,7 +105,7 @@ impl Replicas {
     fn start_moving(&mut self, context: &mut Context, future: Future, log: Option<Log>) -> u64 {
         let (id, partition) = (context.next_id(), future.stored.partition);
         let stage = if log.is_some() { Stage::Copying } else { Stage::Resumed };
-        let moving = Box::new(Move { id, future, has_job: log.is_none(), log, stage });
+        let moving = Box::new(Move { id, future, has_job: log.is_none(), read_generation: None, log, stage });
         self.table.transition(partition, |state| match state {
             State::Online(replica) => State::Moving(replica, moving),
             _ => unreachable!("only an online replica begins to move"),
@@ -197,6 +197,7 @@ impl Replicas {
             if budget == 0 {
                 return context.set_timer_in(THROTTLE_RETRY_MS, Deadline::Moves);
             }
+            moving.read_generation = Some(current.generation());
             return match replica.read_own(log.end_offset(), COPY_BYTES.min(u32::try_from(budget).unwrap_or(u32::MAX))) {
                 Ok(Some(range)) => {
                     moving.has_job = true;
@@ -258,7 +259,11 @@ impl Replicas {
         id: u64,
         read: Result<Bytes, DiskError>,
     ) {
-        let Some((replica, Move { log: Some(log), .. })) = self.end_job(partition, id) else { return };
+        let Some((replica, Move { log: Some(log), read_generation, .. })) = self.end_job(partition, id) else { return };
+        // After a truncation, the same position can hold batches that do not continue the copy.
+        if replica.log().is_some_and(|log| Some(log.generation()) != *read_generation) {
+            return self.step_move(context, partition);
+        }
         match read.map(|bytes| log.append_fetched(context.now, &bytes, types::LeaderEpoch(i32::MAX))) {
             Ok(Ok(appended)) => {
                 self.throttles.moves.add(context.now.at, appended as u64);
@@ -323,7 +328,7 @@ impl Replicas {
 
     fn begin_swap(&mut self, context: &mut Context, partition: TopicPartition) {
         let Some(from) = self.table.directory(partition) else { return };
-        let Some((_, Move { id, future, log: Some(log), has_job, stage })) = self.table.moving(partition) else {
+        let Some((_, Move { id, future, log: Some(log), has_job, stage, .. })) = self.table.moving(partition) else {
             return;
         };
         (*has_job, *stage) = (true, Stage::Swapping(Vec::new()));

@@ -94,6 +94,8 @@ pub(super) struct Move {
     /// `None` while it is being opened.
     pub log: Option<Log>,
     pub has_job: bool,
+    /// The generation of the current replica's log when the last read began.
+    pub read_generation: Option<log::Generation>,
     pub stage: Stage,
 }
 

@@ -37,8 +37,12 @@ pub fn produce_record(
     node: i32,
     topic: &str,
     partition: i32,
-    (key, value): (Option<&str>, Option<&str>),
+    record: (Option<&str>, Option<&str>),
 ) -> ErrorCode {
+    brokers.exchange(node, 9, &produce_request(topic, partition, record)).responses[0].partition_responses[0].error_code
+}
+
+fn produce_request(topic: &str, partition: i32, (key, value): (Option<&str>, Option<&str>)) -> ProduceRequest {
     let mut builder = Builder::new(Template::default());
     builder.append(Timestamp(1_700_000_000_000), key.map(str::as_bytes), value.map(str::as_bytes), &[]);
     let data = PartitionProduceData {
@@ -47,8 +51,7 @@ pub fn produce_record(
         ..Default::default()
     };
     let topic = TopicProduceData { name: Text::from(topic), partition_data: vec![data], ..Default::default() };
-    let request = ProduceRequest { acks: -1, timeout_ms: 5000, topic_data: vec![topic], ..Default::default() };
-    brokers.exchange(node, 9, &request).responses[0].partition_responses[0].error_code
+    ProduceRequest { acks: -1, timeout_ms: 5000, topic_data: vec![topic], ..Default::default() }
 }
 
 /// All values of a partition.
@@ -734,6 +737,38 @@ fn leaders_and_followers_move_and_stay_in_sync() {
     for known in partitions(&mut brokers, 1, "t") {
         assert_eq!(known.isr_nodes.contains(&2), places[&known.partition_index] == path(0), "{known:?}");
     }
+}
+
+/// A read for the move knows only its file and position, where other batches of the same size lie by the time it runs.
+#[test]
+fn a_move_does_not_keep_records_that_were_truncated_during_a_read() {
+    let mut brokers = Brokers::start(3, 2, 1, &[]);
+    crate::copies::create(&mut brokers, &[2, 3]);
+    assert_eq!(produce(&mut brokers, 2, "t", 0, "old"), ErrorCode::NONE);
+    brokers.hold(3, 500);
+    let produce_uncommitted = |brokers: &mut Brokers| {
+        let request = ProduceRequest { acks: 1, ..produce_request("t", 0, (None, Some("bad"))) };
+        assert_eq!(brokers.exchange(2, 9, &request).responses[0].partition_responses[0].error_code, ErrorCode::NONE);
+    };
+    (0..3).for_each(|_| produce_uncommitted(&mut brokers));
+    let to = if places(&mut brokers, 2, "t", false)[&0] == path(0) { path(1) } else { path(0) };
+    brokers.slow_reader = Some(2);
+    assert_eq!(move_to(&mut brokers, 2, "t", &[0], &to), [ErrorCode::NONE]);
+    produce_uncommitted(&mut brokers);
+    assert!(brokers.finish_read());
+    brokers.hold(2, 15_000);
+    brokers.sleep_ms(14_000);
+    (0..5).for_each(|_| assert_eq!(produce(&mut brokers, 3, "t", 0, "new"), ErrorCode::NONE));
+    let committed = fetch(&mut brokers, 3, "t", 0);
+    brokers.sleep_ms(5_000);
+    assert!(brokers.lines.iter().any(|line| line.starts_with("broker 2: t-0: truncated")), "{:?}", brokers.lines);
+    brokers.slow_reader = None;
+    while brokers.finish_read() {}
+    brokers.sleep_ms(2_000);
+    assert_eq!(places(&mut brokers, 2, "t", false)[&0], to, "{:?}", brokers.lines);
+    brokers.stop(3);
+    brokers.sleep_ms(1_000);
+    assert_eq!(fetch(&mut brokers, 2, "t", 0), committed);
 }
 
 #[test]

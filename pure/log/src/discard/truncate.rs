@@ -4,7 +4,7 @@ use super::Permit;
 use crate::recovery::Report;
 use crate::segment::scan::Scan;
 use crate::segment::{PartitionDir, log_path};
-use crate::state::Frozen;
+use crate::state::{Frozen, Generation};
 use crate::{Disk, DiskFile, Error, Log, Open, names};
 use std::sync::Arc;
 use types::{Now, Offset};
@@ -50,6 +50,30 @@ impl<D: Disk> Log<D> {
             self.shrink_epochs()?;
         }
         self.reload_producers()
+    }
+
+    /// Starts a new file if the next batches would take the positions of truncated ones.
+    pub fn roll_if_truncated(&mut self, now: Now) -> Result<(), Error> {
+        let active = self.segments.last_mut().expect("a log always has an active segment");
+        types::mark!("former-leader-rolls-after-truncation", active.is_truncated);
+        if !active.is_truncated {
+            return Ok(());
+        }
+        if active.bytes > 0 {
+            return self.roll(now.wall);
+        }
+        // The new segment would have the same name, which must not be missing after a crash.
+        let path = names::path(&self.identity.folder, active.base, names::LOG);
+        self.disk.open(&format!("{path}.tmp"), Open::Create)?.sync()?;
+        self.disk.rename(&format!("{path}.tmp"), &path)?;
+        (active.file, active.is_truncated) = (None, false);
+        Ok(self.disk.sync_folder(&self.identity.folder)?)
+    }
+
+    /// Changes with every truncation, which makes the ranges of earlier reads invalid.
+    #[must_use]
+    pub fn generation(&self) -> Generation {
+        self.durability.generation()
     }
 
     /// Removes everything; the next record gets offset `start`.
@@ -169,6 +193,7 @@ impl<D: Disk> Log<D> {
         let file = active.open(dir, Open::Write)?;
         file.truncate(u64::from(position))?;
         file.sync()?;
+        active.is_truncated |= position < active.bytes;
         active.bytes = position;
         active.digest = Some(active.digest).filter(|digest| digest.bytes <= position).unwrap_or_default();
         active.trim(dir, end)

@@ -56,6 +56,8 @@ pub(crate) struct Segment<F> {
     pub names_synced: bool,
     /// All its files were synced since it was sealed.
     pub sealed_synced: bool,
+    /// Batches were removed from its end since it was opened.
+    pub is_truncated: bool,
 }
 
 /// A partition directory and its disk.
@@ -125,6 +127,7 @@ impl<F> Segment<F> {
             aborted_verified_at: None,
             names_synced: false,
             sealed_synced: false,
+            is_truncated: false,
         }
     }
 

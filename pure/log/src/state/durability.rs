@@ -4,7 +4,7 @@ use types::Offset;
 
 /// Changes with every truncation. The result of a job from an earlier generation says nothing about later appends.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Generation(u32);
+pub struct Generation(u32);
 
 /// The partition directory and its `partition.metadata`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

@@ -11,7 +11,8 @@ mod verification;
 
 pub(crate) use cleaning::Cleaning;
 pub(crate) use deletions::Deletions;
-pub(crate) use durability::{Durability, Generation};
+pub(crate) use durability::Durability;
+pub use durability::Generation;
 pub(crate) use open_files::OpenFiles;
 pub(crate) use producer_schedule::{Frozen, ProducerSchedule};
 pub(crate) use tail_cache::TailCache;
