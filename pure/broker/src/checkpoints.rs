@@ -29,6 +29,8 @@ const ROW_US: u64 = 50;
 const ROUND_US_MAX: u64 = 5_000_000;
 /// How far rounds may be ahead of the pace. After a quiet time, the next ones do not wait.
 const BURST_US: u64 = 500_000;
+/// Paced rounds pause this long after a failure, because their waiters retry at once.
+const RETRY_US: u64 = 500_000;
 
 #[derive(Default)]
 pub(crate) struct Checkpoints {
@@ -239,6 +241,7 @@ impl Checkpoints {
             self.outdate();
         }
         if errors.iter().any(|error| error.kind != ErrorKind::Full) {
+            self.booked_until = self.booked_until.max(Instant(context.now.at.0 + BURST_US + RETRY_US));
             self.fail_waiters(context, round);
         }
         self.start_next(context, directory);

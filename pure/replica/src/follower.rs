@@ -189,11 +189,6 @@ impl<D: Disk> Replica<D> {
         self.awaits_start_checkpoint
     }
 
-    /// The next tick requests another, so that a lasting failure is not retried in a loop.
-    pub fn start_checkpoint_failed(&mut self) {
-        self.awaits_start_checkpoint = false;
-    }
-
     /// A checkpoint has this log start offset. Returns a later one that still needs its own.
     pub fn start_checkpointed(&mut self, start: Offset) -> Option<Offset> {
         self.log.iter_mut().for_each(|log| log.set_checkpointed_start(start));
@@ -266,8 +261,12 @@ impl<D: Disk> Replica<D> {
             self.restart(now, fetched.offset)?;
             self.raise_high_watermark(fetched.offset);
         }
+        let led_epoch = self.led_epoch;
         let log = self.online()?;
-        let appended = log.append_fetched(now, fetched.records, fetched.leader_epoch);
+        let is_older = log.latest_epoch() < Some(led_epoch)
+            && Header::parse(fetched.records).is_ok_and(|first| first.leader_epoch < led_epoch);
+        let rolled = if is_older { log.roll_if_truncated(now) } else { Ok(()) };
+        let appended = rolled.and_then(|()| log.append_fetched(now, fetched.records, fetched.leader_epoch));
         let (start, end) = (log.start_offset(), log.end_offset());
         if end != fetched.offset {
             self.sends_high_watermark = false;

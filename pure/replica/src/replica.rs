@@ -81,6 +81,10 @@ pub struct Replica<D: Disk = log::DynDisk> {
     remains: Option<Box<Remains>>,
     pub(crate) me: NodeId,
     pub(crate) leader_epoch: LeaderEpoch,
+    /// The last epoch in which it was the leader. Its Fetch responses of that epoch may still be unsent, and refer to positions in a
+    /// file. If it truncates that file and appends to it, the responses send the new batches instead. A follower rejects those only
+    /// if their epoch is later, so batches of an earlier epoch go to a new file.
+    pub(crate) led_epoch: LeaderEpoch,
     pub(crate) partition_epoch: PartitionEpoch,
     pub(crate) role: Role,
     pub(crate) high_watermark: Offset,
@@ -142,6 +146,7 @@ impl<D: Disk> Replica<D> {
             high_watermark,
             sends_high_watermark: false,
             awaits_start_checkpoint: false,
+            led_epoch: LeaderEpoch::NONE,
             leader_start_offset: Offset::NONE,
             required_sync: Offset::ZERO,
             has_caught_up: false,

@@ -56,7 +56,7 @@ impl<D: Disk> Replica<D> {
         }
         (self.has_served, self.completeness) = (true, Completeness::Verified);
         let is_same_epoch = leadership.leader_epoch == self.leader_epoch;
-        self.leader_epoch = leadership.leader_epoch;
+        (self.leader_epoch, self.led_epoch) = (leadership.leader_epoch, leadership.leader_epoch);
         self.partition_epoch = leadership.partition_epoch;
         match &mut self.role {
             Role::Leader(leading) if is_same_epoch => leading.update(self.me, now, leadership),

@@ -35,14 +35,13 @@ impl Shard {
                     }
                 }
                 replicas::Event::AwaitsStartCheckpoint { partition, start } => {
-                    self.run_internal(ShardOp::AwaitPacedCheckpoint, move |shard, outcome| {
-                        let stored = matches!(outcome, Outcome::Changed).then_some(start);
-                        shard.replicas.start_checkpointed(&mut shard.context, partition, stored);
+                    self.after_checkpoint(move |shard| {
+                        shard.replicas.start_checkpointed(&mut shard.context, partition, start);
                     });
                 }
                 replicas::Event::AwaitsPurgeCheckpoint(partition) => {
-                    self.run_internal(ShardOp::AwaitPacedCheckpoint, move |shard, _| {
-                        shard.replicas.purge_checkpointed(&mut shard.context, partition);
+                    self.after_checkpoint(move |shard| {
+                        shard.replicas.purge_checkpointed(&mut shard.context, partition)
                     });
                 }
                 replicas::Event::AwaitsCheckpoint { partition, move_id } => {
@@ -137,6 +136,14 @@ impl Shard {
     pub(crate) fn heartbeats_lost(&mut self, broker: NodeId, epoch: i64) {
         self.replication.suspect(&mut self.context, broker);
         self.membership.heartbeats_lost(&mut self.context, broker, epoch);
+    }
+
+    /// Calls `then` once a paced checkpoint has succeeded, however many fail before.
+    fn after_checkpoint(&mut self, then: impl FnOnce(&mut Shard) + Send + 'static) {
+        self.run_internal(ShardOp::AwaitPacedCheckpoint, move |shard, outcome| match outcome {
+            Outcome::Changed => then(shard),
+            _ => shard.after_checkpoint(then),
+        });
     }
 
     /// Sends a request to another node. `then` is called once, with the response or the error.

@@ -7,6 +7,7 @@ use crate::share_partitions::queue::alter_configs;
 use log::{Disk, ErrorKind, Fault, Operation};
 use metadata::config::ResourceKind::Topic;
 use types::ErrorCode;
+use wire::delete_records_request::{DeleteRecordsPartition, DeleteRecordsTopic};
 use wire::{DeleteRecordsRequest, FetchRequest, ListOffsetsRequest};
 
 const INTERVAL_MS: u64 = 60_000;
@@ -64,12 +65,9 @@ fn a_slow_job_does_not_overwrite_the_final_checkpoints() {
 
 #[test]
 fn a_log_start_offset_is_reported_only_once_a_kill_cannot_undo_it() {
-    use wire::delete_records_request::{DeleteRecordsPartition, DeleteRecordsTopic};
     use wire::fetch_request::{FetchPartition, FetchTopic};
     use wire::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
-    let partitions = vec![DeleteRecordsPartition { offset: 1, ..Default::default() }];
-    let topics = vec![DeleteRecordsTopic { name: "t".into(), partitions, ..Default::default() }];
-    let delete = DeleteRecordsRequest { topics, timeout_ms: 60_000, ..Default::default() };
+    let delete = delete_first_record();
     let partitions = vec![ListOffsetsPartition { timestamp: -2, current_leader_epoch: -1, ..Default::default() }];
     let topics = vec![ListOffsetsTopic { name: "t".into(), partitions, ..Default::default() }];
     let list = ListOffsetsRequest { replica_id: -1, topics, ..Default::default() };
@@ -100,8 +98,7 @@ fn a_log_start_offset_is_reported_only_once_a_kill_cannot_undo_it() {
 
         // The held checkpoint fails, and the next one succeeds.
         brokers.send(lister, 7, &list);
-        let (operation, path, kind) = (Operation::Change, ".vltava_state".to_owned(), ErrorKind::TooManyFiles);
-        brokers.disks[0][0].inject(Fault { operation, path, kind, after: 0, times: u32::MAX, torn_bytes: 0 });
+        fail_checkpoints(&brokers.disks[0][0]);
         brokers.release_jobs();
         assert!(brokers.is_waiting(lister), "a failed checkpoint does not count");
         brokers.disks[0][0].clear_faults();
@@ -112,4 +109,34 @@ fn a_log_start_offset_is_reported_only_once_a_kill_cannot_undo_it() {
         brokers.sleep_ms(2000);
         assert_eq!(fetched(&mut brokers), 1);
     }
+}
+
+#[test]
+fn a_follower_whose_checkpoints_fail_does_not_confirm_a_deletion() {
+    let mut brokers = Brokers::start(3, 1, 1, &[]);
+    crate::copies::create(&mut brokers, &[2, 3]);
+    assert_eq!(produce(&mut brokers, 2, "t", 0, "a"), ErrorCode::NONE);
+    brokers.sleep_ms(2000);
+    fail_checkpoints(&brokers.disks[2][0]);
+    let deleter = brokers.connect_to_shard(2, 0);
+    brokers.send(deleter, 2, &delete_first_record());
+    brokers.sleep_ms(10_000);
+    assert!(brokers.is_waiting(deleter), "the record would return if the follower crashed and then led");
+    let failures = brokers.lines.iter().filter(|line| line.starts_with("broker 3") && line.contains(".vltava_state"));
+    assert!((1..40).contains(&failures.count()), "{:?}", brokers.lines);
+    brokers.disks[2][0].clear_faults();
+    brokers.sleep_ms(6000);
+    assert_eq!(brokers.take::<DeleteRecordsRequest>(deleter, 2).topics[0].partitions[0].error_code, ErrorCode::NONE);
+}
+
+fn delete_first_record() -> DeleteRecordsRequest {
+    let partitions = vec![DeleteRecordsPartition { offset: 1, ..Default::default() }];
+    let topics = vec![DeleteRecordsTopic { name: "t".into(), partitions, ..Default::default() }];
+    DeleteRecordsRequest { topics, timeout_ms: 60_000, ..Default::default() }
+}
+
+/// With an error that leaves the log directory online.
+fn fail_checkpoints(disk: &log::MemoryDisk) {
+    let (operation, path, kind) = (Operation::Change, ".vltava_state".to_owned(), ErrorKind::TooManyFiles);
+    disk.inject(Fault { operation, path, kind, after: 0, times: u32::MAX, torn_bytes: 0 });
 }

@@ -623,6 +623,39 @@ fn between(theirs: &[(i64, i32)], committed: i64, ours: &[(i64, i32)]) -> Fixtur
     fixture
 }
 
+/// Otherwise a follower could continue its records of epoch 3 with those of epoch 4, in a response of epoch 5, and no later
+/// leader would notice that offset 1 differs.
+#[test]
+fn an_unsent_response_of_a_former_leader_does_not_get_the_batches_of_its_successor() {
+    // After a gap, the truncation leaves an empty file.
+    [0, 1].into_iter().for_each(check_unsent_response);
+}
+
+fn check_unsent_response(first: i64) {
+    let mut fixture = Fixture::new();
+    let leader_epoch = LeaderEpoch(3);
+    let copy = |replica: &mut Replica<MemoryDisk>, leader_epoch, base, epoch| {
+        let (records, offset) = (&batch_at(base, epoch), replica.log().unwrap().end_offset());
+        let fetched = Fetched { leader_epoch, offset, records, high_watermark: Offset(0), log_start_offset: Offset(0) };
+        replica.append_fetched(Now::default(), &fetched).unwrap();
+    };
+    fixture.node(1).become_follower(Following { leader: Some(NodeId(3)), leader_epoch, ..Following::default() });
+    (first..3).for_each(|offset| copy(fixture.node(1), leader_epoch, offset, 3));
+    fixture.run("lead 5.0 1,2,3");
+    let read = Read { offset: Offset(2), isolation: Isolation::LogEnd, ..Read::default() };
+    let unsent = fixture.node(1).read(Now::default(), &read).unwrap().pieces.remove(0);
+
+    fixture.run("follow 2");
+    let divergence = Divergence { leader_epoch: LeaderEpoch(6), epoch: LeaderEpoch(3), end_offset: Offset(1) };
+    assert_eq!(fixture.node(1).diverged(Now::default(), &divergence), Ok(Offset(1 - first)));
+    (1..3).for_each(|offset| copy(fixture.node(1), LeaderEpoch(6), offset, 4));
+    assert_eq!(log::DiskFile::read_at(&unsent.file, unsent.position, &mut [0; 8]).unwrap(), 0);
+    let stored = fixture.node(1).read_own(Offset(2), 1000).unwrap().unwrap();
+    let mut bytes = vec![0; stored.length as usize];
+    log::DiskFile::read_at(&stored.file, stored.position, &mut bytes).unwrap();
+    assert_eq!(bytes, batch_at(2, 4));
+}
+
 #[test]
 fn an_epoch_shortened_by_compaction_truncates_no_committed_record() {
     let mut fixture = compacted(3);

@@ -194,16 +194,10 @@ impl Replicas {
         }
     }
 
-    /// Continues after `Event::AwaitsStartCheckpoint`. `start` is `None` if the checkpoint has failed.
-    pub(crate) fn start_checkpointed(
-        &mut self,
-        context: &mut Context,
-        partition: TopicPartition,
-        start: Option<Offset>,
-    ) {
+    /// Continues after `Event::AwaitsStartCheckpoint`.
+    pub(crate) fn start_checkpointed(&mut self, context: &mut Context, partition: TopicPartition, start: Offset) {
         self.events.push(Event::MayFetch(partition));
         let Some(replica) = self.table.replica(partition) else { return };
-        let Some(start) = start else { return replica.start_checkpoint_failed() };
         let has_deletions = replica.log().is_some_and(|log| log.outdated_start_checkpoint().is_some());
         if let Some(later) = replica.start_checkpointed(start) {
             self.await_start_checkpoint(partition, later);

@@ -71,6 +71,7 @@ impl Replication {
             return;
         };
         let requested = part.requested;
+        types::mark!("copy-response-for-earlier-replica", channel == RpcChannel::Copy && requested.is_none());
         let now = context.now;
         let is_held = replicas.is_held(partition);
         let Some(replica) = replicas.get(partition) else { return };
@@ -142,10 +143,12 @@ impl Replication {
         // Deleted records would return if this replica crashed before a checkpoint and then became the leader.
         let raised =
             start_before.zip(replica.log().map(log::Log::start_offset)).filter(|(before, after)| before != after);
+        let is_awaited = raised.is_some() && replica.awaits_start_checkpoint();
         raised.into_iter().for_each(|(before, _)| replica.await_start_checkpoint(before));
         // Kafka answers DeleteRecords only once its followers have reported their new log start offset.
         let has_moved = raised.is_some() || replica.fetch_position() != Some(requested);
-        if let Some((_, start)) = raised {
+        // The checkpoint that is already awaited is followed by another.
+        if let Some((_, start)) = raised.filter(|_| !is_awaited) {
             replicas.await_start_checkpoint(partition, start);
         }
         match appended {
