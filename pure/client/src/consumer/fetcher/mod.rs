@@ -87,6 +87,8 @@ struct PartitionState {
     topic_id: Option<TopicId>,
     /// The leader epoch in which the position was validated.
     validated: LeaderEpoch,
+    /// The leader epoch in which the pending lookup was sent. Its result says nothing about a later leader's log.
+    looked_up: LeaderEpoch,
     queue: VecDeque<Buffer>,
     is_paused: bool,
     /// The preferred read replica, and when it expires (KIP-392).
@@ -122,6 +124,17 @@ impl PartitionState {
     /// The fetch position, which follows the buffered records.
     fn next(&self) -> Position {
         self.queue.back().map_or(self.position, |buffer| buffer.next)
+    }
+
+    /// Whether the response for `target` continues the buffered records. The offset alone does not show that: it may be from a
+    /// former leader whose last records were discarded, or from a deleted topic of the same name.
+    fn awaits(&self, target: &FetchTarget) -> bool {
+        let (topic, offset) = (self.topic_id.unwrap_or(TopicId::ZERO), self.next().offset);
+        self.state == State::At && *target == FetchTarget { topic, offset, leader_epoch: self.validated }
+    }
+
+    fn mark_validated(&mut self) {
+        (self.state, self.failed, self.validated) = (State::At, 0, self.looked_up);
     }
 
     fn buffered_bytes(&self) -> usize {

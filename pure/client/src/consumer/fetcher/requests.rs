@@ -150,6 +150,8 @@ impl Fetcher {
         let call = context.cluster.call(context.now.at, Target::Node(leader), request);
         for partition in &partitions {
             if let Some(partition_state) = self.states.get_mut(partition) {
+                let known = context.cluster.partition(&partition.0, partition.1);
+                partition_state.looked_up = known.map_or(LeaderEpoch::NONE, |known| known.leader_epoch);
                 partition_state.state = match lookup {
                     Lookup::List(reset) => State::Resetting(reset, call),
                     Lookup::Validate => State::Validating(call),

@@ -1,9 +1,10 @@
 //! Handles fetch and offset responses: buffers records, resets positions and detects log truncation.
 
-use super::{Fetcher, InFlightFetch, Mode, PartitionState, Reset, State};
+use super::{Fetcher, InFlightFetch, Mode, Reset, State};
 use crate::admin::to_topic_partition;
-use crate::cluster::{Call, Cluster, Failure, Outcome};
+use crate::cluster::{Call, Failure, Outcome};
 use crate::consumer::buffer::{Buffer, Ends, Position};
+use crate::consumer::fetch_session::FetchTarget;
 use crate::consumer::notices::Cause;
 use crate::consumer::{ConsumerEvent, ConsumerNotice, Context, TopicPartition};
 use crate::error_codes::is_transient;
@@ -50,11 +51,11 @@ impl Fetcher {
     }
 
     fn unsupported(&mut self, context: &mut Context, call: Call, partition: &TopicPartition) {
-        let state = self.states.get(partition).map(|partition_state| partition_state.state);
-        if state == Some(State::Validating(call)) {
+        let Some(partition_state) = self.states.get_mut(partition) else { return };
+        if partition_state.state == State::Validating(call) {
             // Brokers before Kafka 2.1 cannot validate positions.
-            self.mark_validated(context.cluster, partition);
-        } else if matches!(state, Some(State::Resetting(_, pending)) if pending == call) {
+            partition_state.mark_validated();
+        } else if matches!(partition_state.state, State::Resetting(_, pending) if pending == call) {
             self.report(context, partition, ErrorCode::UNSUPPORTED_VERSION);
         }
     }
@@ -95,16 +96,6 @@ impl Fetcher {
         }
     }
 
-    /// Marks the position as valid for the current leader.
-    fn mark_validated(&mut self, cluster: &Cluster, partition: &TopicPartition) {
-        let known = cluster.partition(&partition.0, partition.1);
-        if let Some(partition_state) = self.states.get_mut(partition) {
-            partition_state.state = State::At;
-            partition_state.failed = 0;
-            partition_state.validated = known.map_or(LeaderEpoch::NONE, |known| known.leader_epoch);
-        }
-    }
-
     fn listed(&mut self, context: &mut Context, call: Call, response: &ListOffsetsResponse) {
         for topic in &response.topics {
             for partition in &topic.partitions {
@@ -125,7 +116,7 @@ impl Fetcher {
                     if let Some(from) = partition_state.reset_from.take().filter(|from| *from != to) {
                         self.notices.push(ConsumerNotice::OffsetReset { partition: topic_partition.clone(), from, to });
                     }
-                    self.mark_validated(context.cluster, &topic_partition);
+                    partition_state.mark_validated();
                 } else if matches!(reset, Reset::ByDuration(_)) {
                     // No record is that recent.
                     partition_state.state = State::Unknown(Reset::Latest);
@@ -144,7 +135,7 @@ impl Fetcher {
                 }
                 // Before Kafka 2.3, only brokers are authorized to send this request.
                 if data.error_code == ErrorCode::CLUSTER_AUTHORIZATION_FAILED {
-                    self.mark_validated(context.cluster, &partition);
+                    partition_state.mark_validated();
                     continue;
                 }
                 if !data.error_code.is_ok() {
@@ -154,7 +145,7 @@ impl Fetcher {
                 let end = Position { offset: Offset(data.end_offset), epoch: LeaderEpoch(data.leader_epoch) };
                 let known = Some(end).filter(|end| end.offset >= Offset::ZERO && end.epoch >= LeaderEpoch(0));
                 if known.is_some_and(|end| end.offset >= partition_state.next().offset) {
-                    self.mark_validated(context.cluster, &partition);
+                    partition_state.mark_validated();
                 } else if !partition_state.queue.is_empty() {
                     // The position of the polled records may still be valid.
                     partition_state.queue.clear();
@@ -179,7 +170,7 @@ impl Fetcher {
                 let (from, to) = (partition_state.position.offset, end.offset);
                 self.notices.push(ConsumerNotice::Truncated { partition: partition.clone(), from, to });
                 partition_state.position = end;
-                self.mark_validated(context.cluster, &partition);
+                partition_state.mark_validated();
             }
             (reset, None) => partition_state.reset(reset),
         }
@@ -207,7 +198,7 @@ impl Fetcher {
                 let topic_partition = (name.clone(), PartitionIndex(partition.partition_index));
                 if let Some((topic_partition, target)) = pending.offsets.get_key_value(&topic_partition) {
                     self.remember_end(pending.node, topic_partition, partition);
-                    self.fetched_of(context, (topic_partition, target.offset, pending), partition);
+                    self.fetched_of(context, (topic_partition, target, pending), partition);
                 }
             }
         }
@@ -241,15 +232,13 @@ impl Fetcher {
     fn fetched_of(
         &mut self,
         context: &mut Context,
-        (partition, offset, pending): (&TopicPartition, Offset, &InFlightFetch),
+        (partition, target, pending): (&TopicPartition, &FetchTarget, &InFlightFetch),
         data: &wire::fetch_response::PartitionData,
     ) {
         let reset = self.options.reset;
-        let is_awaited = |partition_state: &&mut PartitionState| {
-            partition_state.state == State::At && partition_state.next().offset == offset
-        };
-        let Some(partition_state) = self.states.get_mut(partition).filter(is_awaited) else { return };
-        let from_replica = partition_state.preferred.is_some_and(|(node, _)| node == pending.node);
+        let Some(partition_state) = self.states.get_mut(partition).filter(|it| it.awaits(target)) else { return };
+        let leadership = || context.cluster.partition(&partition.0, partition.1).map(|it| (it.leader, it.leader_epoch));
+        let is_from_leader = || leadership() == Some((Some(pending.node), target.leader_epoch));
         let is_listed = |node| context.cluster.has_broker(NodeId(node));
         match data.error_code {
             // The leader returns no records until the consumer turns to that replica.
@@ -263,7 +252,7 @@ impl Fetcher {
             }
             ErrorCode::NONE => self.buffered(context.now.at, partition, pending, data),
             // A follower may not have the offset yet, or any more. The leader is authoritative.
-            ErrorCode::OFFSET_OUT_OF_RANGE | ErrorCode::CORRUPT_MESSAGE if from_replica => {
+            ErrorCode::OFFSET_OUT_OF_RANGE | ErrorCode::CORRUPT_MESSAGE if !is_from_leader() => {
                 partition_state.preferred = None
             }
             ErrorCode::OFFSET_OUT_OF_RANGE | ErrorCode::CORRUPT_MESSAGE if !partition_state.queue.is_empty() => {
@@ -275,7 +264,8 @@ impl Fetcher {
                 self.report(context, partition, code);
             }
             code @ ErrorCode::OFFSET_OUT_OF_RANGE => {
-                partition_state.stop(context, ConsumerEvent::Stuck { spot: partition.clone(), position: offset, code });
+                partition_state
+                    .stop(context, ConsumerEvent::Stuck { spot: partition.clone(), position: target.offset, code });
             }
             code => {
                 self.on_error(context, partition, code);

@@ -4,6 +4,7 @@ mod assignment;
 mod budget;
 mod connections;
 mod errors;
+mod late_responses;
 mod notices;
 
 use super::buffer::{Buffer, Ends};
@@ -133,6 +134,7 @@ fn aborted_transactions_are_skipped() {
 struct Fake {
     engine: Consumer,
     now: u64,
+    leader: i32,
     leader_epoch: i32,
     /// The log's offset range. Each record is its own batch, in epoch 1.
     log: std::ops::Range<i64>,
@@ -154,6 +156,8 @@ struct Fake {
     /// The highest Fetch version, and whether topics have ids.
     fetch_max: i16,
     has_ids: bool,
+    /// How often the topics were created again, each time with other ids.
+    recreations: u8,
     /// Topics other than `a`.
     topics: Vec<&'static str>,
     /// A fetch that waits for records, with its deadline.
@@ -165,6 +169,8 @@ struct Fake {
     addresses: [&'static str; 2],
     /// The next request of this API gets no response.
     ignored: Option<ApiKey>,
+    /// That request, with its connection, correlation id and version.
+    unanswered: Option<(LinkId, i32, i16, Request)>,
     /// Whether fetch responses respect the size of each partition.
     limits_bytes: bool,
     batch_records: u16,
@@ -185,6 +191,7 @@ impl Fake {
         Fake {
             engine: Consumer::new(ConsumerOptions { cluster, ..options }),
             now: 0,
+            leader: 1,
             leader_epoch: 1,
             log: 0..0,
             epoch_end: i64::MAX,
@@ -198,12 +205,14 @@ impl Fake {
             hosts: BTreeMap::new(),
             fetch_max: 12,
             has_ids: true,
+            recreations: 0,
             topics: Vec::new(),
             held: None,
             seen: Vec::new(),
             is_corrupt: false,
             addresses: ["b", "follower"],
             ignored: None,
+            unanswered: None,
             limits_bytes: false,
             batch_records: 1,
             session_id: 0,
@@ -262,7 +271,9 @@ impl Fake {
                     let request = Request::decode(key, &mut reader, version).expect("it is one of its version");
                     self.seen.push(key.to_string());
                     match request {
-                        _ if self.ignored == Some(key) => self.ignored = None,
+                        _ if self.ignored == Some(key) => {
+                            (self.ignored, self.unanswered) = (None, Some((link, id, version, request)))
+                        }
                         Request::Fetch(_) if version > 12 => panic!("topics are identified by name in this test"),
                         Request::Fetch(fetch) => self.held = Some((self.now + 500, link, id, version, fetch)),
                         request => {
@@ -369,14 +380,14 @@ impl Fake {
         let brokers = [(1, self.addresses[0]), (2, self.addresses[1])].map(broker).to_vec();
         let partition = |partition_index| MetadataResponsePartition {
             partition_index,
-            leader_id: 1,
+            leader_id: self.leader,
             leader_epoch: self.leader_epoch,
             ..Default::default()
         };
         let topic = |name: &&'static str| MetadataResponseTopic {
             name: Some((*name).into()),
             is_internal: name.starts_with('_'),
-            topic_id: if self.has_ids { Uuid([name.as_bytes()[0]; 16]) } else { Uuid::ZERO },
+            topic_id: if self.has_ids { Uuid([name.as_bytes()[0] + self.recreations; 16]) } else { Uuid::ZERO },
             partitions: (0..self.partitions).map(partition).collect(),
             ..Default::default()
         };
