@@ -63,6 +63,10 @@ impl Patch {
     pub fn first_offset(&self) -> Offset {
         self.first
     }
+
+    pub(super) fn bytes(&self) -> u32 {
+        u32::try_from(self.records.len()).expect("a response is far below 4 GiB")
+    }
 }
 
 /// What shows that a source's batches belong to this log's history.
@@ -92,7 +96,10 @@ impl Hole {
             false => (salvaged.anchor, salvaged.neighbors),
         };
         let proof = self.proof(source_anchor, last, survey).filter(|_| !self.neighbors.contradict(neighbors))?;
-        let records = self.without_removed_head(&salvaged.records, survey).unwrap_or_else(|| salvaged.records.clone());
+        let before_anchor = self.before_raised_anchor(salvaged, survey);
+        let is_raised = before_anchor.is_some();
+        let records = before_anchor.or_else(|| self.without_removed_head(&salvaged.records, survey));
+        let records = records.unwrap_or_else(|| salvaged.records.clone());
         let (mut after, mut is_complete, mut spoils_rest) = (first, true, false);
         for batch in Batches::new(&records) {
             let (header, batch) = batch.ok()?;
@@ -106,7 +113,9 @@ impl Hole {
         }
         let (bytes, is_whole) = (records.len(), salvaged.is_whole);
         let offer = Offer { offsets: first..after, bytes, is_complete, is_whole, spoils_rest };
-        let to = self.filled_to(&offer, survey).filter(|_| offer.bytes > 0)?;
+        let to = if is_raised { is_complete.then_some(after) } else { self.filled_to(&offer, survey) };
+        let to = to.filter(|_| offer.bytes > 0)?;
+        types::mark!("source-shows-raised-anchor", is_raised);
         types::mark!("hole-filled-without-anchor", salvaged.anchor.is_none());
         types::mark!(
             "hole-filled-beside-rewritten-anchor",
@@ -173,6 +182,17 @@ impl Hole {
         types::mark!("resized-part-of-a-hole", !self.is_at_end && is_part && offer.is_complete && offer.spoils_rest);
         let has_room = self.is_at_end || is_part && !offer.spoils_rest;
         (offer.is_complete && has_room && survey.compacted_to <= self.offsets.start).then_some(offer.offsets.end)
+    }
+
+    /// The source's batches that fill the damaged bytes, if its next one is the anchor at a lower offset. The anchor's base offset
+    /// was then raised here, and illegible bytes seemed to hold the difference. Once they are replaced, a survey rejects the anchor.
+    fn before_raised_anchor(&self, salvaged: &Salvaged, survey: &Survey) -> Option<Bytes> {
+        // A producer's retry has the same checksum at another offset.
+        let anchor =
+            self.anchor.filter(|it| !self.is_at_end && !survey.may_have_gaps() && salvaged.anchor != Some(*it))?;
+        let next = Header::parse(salvaged.records.get(self.bytes.len()..)?).ok()?;
+        ((next.leader_epoch, next.crc) == (anchor.epoch, anchor.crc))
+            .then(|| salvaged.records.slice(..self.bytes.len()))
     }
 
     /// An earlier repair may have cut deleted batches off the segment's head, which the source still has. So this takes the last

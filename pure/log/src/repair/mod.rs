@@ -101,7 +101,9 @@ impl<D: Disk> Step<D> {
         let mut notes = Vec::new();
         let survey = match self.action {
             Action::Survey => Survey::take(&self.recovery, (self.evidence, &self.fingerprints), epoch, &mut notes)?,
-            Action::Patch(survey, patch) => rewrite::patch(&self.recovery, survey, &patch, &mut notes)?,
+            Action::Patch(survey, patch) => {
+                rewrite::patch((&self.recovery, self.evidence, &self.fingerprints), survey, &patch, &mut notes)?
+            }
             Action::Finish(survey, ending) => {
                 rewrite::finish((&self.recovery, self.evidence, &self.fingerprints), survey, ending, &mut notes)?
             }

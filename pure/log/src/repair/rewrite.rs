@@ -36,7 +36,7 @@ struct Rewriter<'a, D: Disk> {
 
 /// Fills the beginning of a hole in place. A crash leaves it damaged or filled.
 pub(super) fn patch<D: Disk>(
-    recovery: &Recovery<D>,
+    (recovery, evidence, list): (&Recovery<D>, Evidence, &SegmentList),
     mut survey: Survey,
     patch: &Patch,
     notes: &mut Vec<String>,
@@ -48,6 +48,14 @@ pub(super) fn patch<D: Disk>(
     if headers.iter().filter(|header| survey.stored_epochs.correct(header)).count() > 0 {
         let epochs = survey.stored_epochs.known.all.encode();
         recovery.disk.write_small(&rewriter.log.path_of(names::LEADER_EPOCH_CHECKPOINT), &epochs, true)?;
+    }
+    // The next survey must not take a new size for lost batches, unless the file had already lost some. An only replica gets no
+    // marker, because recovery would then trust its list less when it opens the log with other damage.
+    let has_listed_size = list.get(hole.segment).is_some_and(|listed| listed.bytes == Some(hole.bytes.end));
+    let is_resized = hole.is_at_end && patch.to == hole.offsets.end && patch.records.len() != hole.bytes.len();
+    if is_resized && has_listed_size && !hole.bytes.is_empty() && !evidence.is_only_replica {
+        types::mark!("patch-resizes-segment");
+        rewritten::mark(recovery.partition_dir(), list, hole.segment, hole.bytes.start + patch.bytes())?;
     }
     let has_changed = rewriter.fill(hole, patch)?;
     survey.has_changed_bytes = survey.has_changed_bytes.max(Some(has_changed));
@@ -120,7 +128,7 @@ impl<'a, D: Disk> Rewriter<'a, D> {
     /// Returns whether the disk now returns other bytes than before. With a stuck bit or an unreadable sector, it does not.
     fn fill(&mut self, hole: &mut Hole, patch: &Patch) -> Result<bool, Error> {
         let disk = &self.recovery.disk;
-        let bytes = u32::try_from(patch.records.len()).expect("a response is far below 4 GiB");
+        let bytes = patch.bytes();
         let is_oversized = hole.bytes.start.saturating_add(bytes) > self.recovery.config.segment_bytes;
         if hole.is_at_end && hole.bytes.is_empty() && hole.bytes.start > 0 && is_oversized {
             (hole.segment, hole.bytes) = (patch.from, 0..0);

@@ -14,7 +14,7 @@ use crate::segment::damage::Finding;
 use crate::segment::fingerprints::FOREIGN;
 use crate::segment::list::{CHANGED, Digest};
 use crate::segment::scan::Found;
-use crate::segment::{gaps, log_path, order};
+use crate::segment::{gaps, log_path, order, rewritten};
 use crate::{Disk, DiskFile, Error, Evidence, Open, Recovery, SegmentList, Summary, Trust, has_legacy_messages, names};
 use record::Header;
 use std::ops::Range;
@@ -72,11 +72,12 @@ impl Survey {
             return Ok(survey);
         }
         // Recovery reports the leftovers.
-        let contents = leftovers::clear(recovery.partition_dir(), &mut Vec::new())?;
+        let mut contents = leftovers::clear(recovery.partition_dir(), &mut Vec::new())?;
         match recovery.is_created(&contents) {
             Err(Error::Corrupt { .. }) => return Ok(Survey { is_foreign: true, ..survey }),
             checked => drop(checked?),
         }
+        rewritten::expire(recovery.partition_dir(), &mut contents, list)?;
         let stored = recovery.load_epochs(&contents)?.unwrap_or_default();
         let confirms = |epochs: &Epochs| evidence.summary.is_some_and(|it| it.confirms(epochs));
         let (is_stored_current, stored_max) = (confirms(&stored), stored.latest().unwrap_or(LeaderEpoch::NONE));

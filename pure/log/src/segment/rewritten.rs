@@ -1,4 +1,5 @@
-//! Keeps an old segment list from condemning a segment that was rewritten without its damaged records.
+//! Keeps an old segment list from condemning a segment whose size a repair has changed: it has given up damaged records, or
+//! replaced them with ones that another replica has compacted differently.
 //!
 //! The next checkpoint lists the new file, but a crash can come first, and the checkpoint can fail on a full disk. So the rewrite
 //! leaves `OFFSET.vltava_rewritten`, and recovery removes that once it gets a list that describes the new file.
@@ -16,7 +17,7 @@ fn fields(list: &SegmentList, base: Offset, bytes: u32) -> [u64; 3] {
     [end, list.get(base).map_or(0, |it| it.digest.value.into()), bytes.into()]
 }
 
-/// Call it while the new file has its temporary name. If a crash leaves that, recovery removes both.
+/// Call it before the segment changes. If a crash leaves a new file under its temporary name, recovery removes both.
 pub(crate) fn mark<D: Disk>(
     dir: PartitionDir<'_, D>,
     list: &SegmentList,

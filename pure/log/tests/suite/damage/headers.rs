@@ -364,6 +364,49 @@ fn a_survey_takes_the_epochs_within_a_compaction_gap_from_the_checkpoint() {
 }
 
 #[test]
+fn a_source_shows_that_the_base_offset_behind_an_illegible_header_was_raised() {
+    let source = written(&[0; 6]);
+    // Offset 4 becomes 260, and no later batch contradicts it.
+    let disk = disk_with(&flipped(&[0; 6], &[(3, LAST_OFFSET_DELTA, 1), (4, BASE_OFFSET - 1, 1), (5, MAGIC, 1)]));
+    let survey = step(&disk, 0, Action::Survey);
+    assert_eq!(report(&survey), "end 261 in epoch 0, holes [3..260]");
+    let wanted = survey.hole_after(Offset::ZERO).unwrap();
+    // Batches that merely have the size of the hole prove nothing: others may have been cut out behind them.
+    assert!(survey.accept(&wanted, &salvage(&written(&[0; 4]), &wanted)).is_none());
+    let patch = survey.accept(&wanted, &salvage(&source, &wanted)).unwrap();
+    step(&disk, 0, Action::Patch(survey, patch));
+    assert_eq!(report(&step(&disk, 0, Action::Survey)), "end 4 in epoch 0, holes []");
+}
+
+#[test]
+fn a_patch_that_resizes_a_segment_does_not_pass_for_lost_batches_in_the_next_survey() {
+    let source = written(&[0; 14]);
+    let own = Checkpoint::of(&source.log, false);
+    let evidence = Evidence { summary: own.evidence.summary.map(Summary::interrupted), ..checkpoint().evidence };
+    let failed = Checkpoint { evidence, ..own };
+    // The last batch of the first segment, and an earlier one.
+    let disk = disk_with(&flipped(&[0; 14], &[(2, VALUE, 1), (10, VALUE, 1)]));
+    let step = |action| step_with((&failed, Trust::Killed), &disk, 0, action);
+    let survey = step(Action::Survey);
+    let wanted = survey.hole_after(Offset(10)).unwrap();
+    let intact = salvage(&source, &wanted);
+    let records = with_delete_horizon(&intact.records);
+    let patch = survey.accept(&wanted, &Salvaged { records, ..intact }).unwrap();
+    step(Action::Patch(survey, patch));
+    let survey = step(Action::Survey);
+    assert_eq!((report(&survey).as_str(), survey.has_unlocated_damage()), ("end 14 in epoch 0, holes [2..3]", false));
+}
+
+/// The batch as compaction leaves it on another replica, where it is larger.
+fn with_delete_horizon(batch: &[u8]) -> bytes::Bytes {
+    let header = record::Header::parse(batch).unwrap();
+    let template = Template::of(&header, record::Codec::None);
+    let mut builder = Builder::new(Template { delete_horizon: Some(Timestamp(1 << 40)), ..template });
+    builder.append(header.max_timestamp, Some(&header.base_offset.0.to_be_bytes()), Some(&[b'v'; 20]), &[]);
+    builder.finish()
+}
+
+#[test]
 fn a_batch_that_compaction_has_resized_fills_a_part_of_a_hole_only_if_the_rest_is_given_up() {
     let source = written(&[0; 6]);
     let disk = disk_with(&flipped(&[0; 6], &[(2, VALUE, 1), (3, VALUE, 1)]));
@@ -374,10 +417,7 @@ fn a_batch_that_compaction_has_resized_fills_a_part_of_a_hole_only_if_the_rest_i
     let part = |records| Salvaged { records, is_whole: false, ..intact.clone() };
     assert!(survey.accept(&wanted, &part(first.clone())).is_some());
 
-    let template = Template::of(&record::Header::parse(&first).unwrap(), record::Codec::None);
-    let mut builder = Builder::new(Template { delete_horizon: Some(Timestamp(1 << 40)), ..template });
-    builder.append(Timestamp(1002), Some(&2_i64.to_be_bytes()), Some(&[b'v'; 20]), &[]);
-    let resized = part(builder.finish());
+    let resized = part(with_delete_horizon(&first));
     assert!(resized.records.len() > first.len());
     assert!(survey.accept(&wanted, &resized).is_none() && survey.accept_remainder(&wanted, &resized).is_some());
 
