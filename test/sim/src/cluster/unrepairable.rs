@@ -96,10 +96,13 @@ impl Cluster {
         let own = restored_log(flips, flip);
         let at = own.iter().position(|it| it.place == (flip.path.clone(), flip.position))?;
         let others = world.processes.iter().enumerate().filter(|(process, _)| *process != flips.victim);
-        let others = Vec::from_iter(others.map(|(_, it)| (log_of(&it.program.disks, name), it.ends() > 0)));
+        // One that has run all along knows whether it lacks committed records, if it is in the ISR or the ELR.
+        let state = newest_state(world, name)?;
+        let others =
+            others.map(|(at, it)| (log_of(&it.program.disks, name), it.ends() == 0 && state.counts_on(node(at))));
+        let others = Vec::from_iter(others);
         let longest = others.iter().map(|(log, _)| end_of(log)).max();
-        // One that has run all along knows whether it lacks committed records.
-        let have_restarted = others.iter().all(|(log, has_restarted)| *has_restarted || Some(end_of(log)) < longest);
+        let is_disproved = others.iter().any(|(_, is_complete)| *is_complete);
         let mut sources =
             others.iter().map(|(log, _)| log).filter(|log| end_of(log) >= own[at].header.next_offset()).peekable();
         let is_compacted_away = is_compacted
@@ -109,7 +112,7 @@ impl Cluster {
         let is_only_copy = others.iter().all(|(other, _)| has_ended_or_diverged(other, &own[at].header));
         let obstacle =
             is_compacted_away.then_some(Obstacle::CompactedDifferently).or(is_only_copy.then_some(Obstacle::OnlyCopy));
-        obstacle.filter(|_| have_restarted && Some(end_of(&own)) > longest)
+        obstacle.filter(|_| !is_disproved && Some(end_of(&own)) > longest)
     }
 }
 
