@@ -191,9 +191,10 @@ impl<D: Disk> Replica<D> {
 
     /// A checkpoint has this log start offset. Returns a later one that still needs its own.
     pub fn start_checkpointed(&mut self, start: Offset) -> Option<Offset> {
-        self.log.iter_mut().for_each(|log| log.set_checkpointed_start(start));
+        // If a truncation has lowered it meanwhile, the checkpoint may have any earlier value.
+        self.log.iter_mut().filter(|log| log.start_offset() >= start).for_each(|log| log.set_checkpointed_start(start));
         self.waiters.change();
-        let later = self.log().map(log::Log::start_offset).filter(|current| *current > start);
+        let later = self.log().map(log::Log::start_offset).filter(|current| *current != start);
         self.awaits_start_checkpoint = later.is_some();
         later
     }

@@ -66,8 +66,8 @@ impl<D: Disk> Log<D> {
         let path = names::path(&self.identity.folder, active.base, names::LOG);
         self.disk.open(&format!("{path}.tmp"), Open::Create)?.sync()?;
         self.disk.rename(&format!("{path}.tmp"), &path)?;
-        (active.file, active.is_truncated) = (None, false);
-        Ok(self.disk.sync_folder(&self.identity.folder)?)
+        (active.file, active.is_truncated, active.names_synced) = (None, false, false);
+        Ok(())
     }
 
     /// Changes with every truncation, which makes the ranges of earlier reads invalid.

@@ -63,10 +63,6 @@ impl Patch {
     pub fn first_offset(&self) -> Offset {
         self.first
     }
-
-    pub(super) fn bytes(&self) -> u32 {
-        u32::try_from(self.records.len()).expect("a response is far below 4 GiB")
-    }
 }
 
 /// What shows that a source's batches belong to this log's history.

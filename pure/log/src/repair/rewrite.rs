@@ -53,11 +53,12 @@ pub(super) fn patch<D: Disk>(
     // marker, because recovery would then trust its list less when it opens the log with other damage.
     let has_listed_size = list.get(hole.segment).is_some_and(|listed| listed.bytes == Some(hole.bytes.end));
     let is_resized = hole.is_at_end && patch.to == hole.offsets.end && patch.records.len() != hole.bytes.len();
-    if is_resized && has_listed_size && !hole.bytes.is_empty() && !evidence.is_only_replica {
-        types::mark!("patch-resizes-segment");
-        rewritten::mark(recovery.partition_dir(), list, hole.segment, hole.bytes.start + patch.bytes())?;
-    }
+    let needs_marker = is_resized && has_listed_size && !hole.bytes.is_empty() && !evidence.is_only_replica;
     let has_changed = rewriter.fill(hole, patch)?;
+    types::mark!("patch-resizes-segment", needs_marker);
+    if needs_marker && let Err(error) = rewritten::mark(recovery.partition_dir(), list, hole.segment, hole.bytes.end) {
+        rewriter.notes.push(format!("failed to note the new size of a segment: {error}"));
+    }
     survey.has_changed_bytes = survey.has_changed_bytes.max(Some(has_changed));
     survey.epochs = survey.epochs.including(&headers);
     rewriter.notes.push(format!("replaced offsets {} to {} with an intact copy", patch.first, patch.to.plus(-1)));
@@ -128,7 +129,7 @@ impl<'a, D: Disk> Rewriter<'a, D> {
     /// Returns whether the disk now returns other bytes than before. With a stuck bit or an unreadable sector, it does not.
     fn fill(&mut self, hole: &mut Hole, patch: &Patch) -> Result<bool, Error> {
         let disk = &self.recovery.disk;
-        let bytes = patch.bytes();
+        let bytes = u32::try_from(patch.records.len()).expect("a response is far below 4 GiB");
         let is_oversized = hole.bytes.start.saturating_add(bytes) > self.recovery.config.segment_bytes;
         if hole.is_at_end && hole.bytes.is_empty() && hole.bytes.start > 0 && is_oversized {
             (hole.segment, hole.bytes) = (patch.from, 0..0);

@@ -17,7 +17,7 @@ fn fields(list: &SegmentList, base: Offset, bytes: u32) -> [u64; 3] {
     [end, list.get(base).map_or(0, |it| it.digest.value.into()), bytes.into()]
 }
 
-/// Call it before the segment changes. If a crash leaves a new file under its temporary name, recovery removes both.
+/// Call it after a change in place, or while a new file has its temporary name. If a crash leaves that, recovery removes both.
 pub(crate) fn mark<D: Disk>(
     dir: PartitionDir<'_, D>,
     list: &SegmentList,
