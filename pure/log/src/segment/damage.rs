@@ -41,7 +41,7 @@ pub(crate) enum Finding {
         /// One header no longer matches the sums.
         has_changed: bool,
         /// The start and the end of the bytes with batches that have a valid checksum, but whose offsets have been out of order.
-        doubted: [u32; 2],
+        out_of_order: [u32; 2],
     },
     /// Any of its batches may be wrong. Further damage can hide that, so it holds until the whole segment is intact again.
     Unlocated,
@@ -55,8 +55,8 @@ impl Finding {
     /// If one header has changed, the third sum has changed by as much as the second, times the hash of that batch's position. So
     /// the sums show which batch it is. If a walk rejects that one anyway, all others are known to be unchanged.
     ///
-    /// A batch with a wrong base offset seems to fit once the neighbor that contradicted it is damaged too. So no batch in the
-    /// doubted bytes may ever pass again, unless the sums show that its header is restored.
+    /// A batch with a wrong base offset seems to fit once the neighbor that contradicted it is damaged too. So no batch that was
+    /// out of order may ever pass again, unless the sums show that its header is restored.
     pub(crate) fn of<'a, F: DiskFile + 'a>(
         walk: impl Fn() -> Walk<'a, F>,
         epochs: &KnownEpochs,
@@ -65,49 +65,59 @@ impl Finding {
         if earlier == Some(Finding::Unlocated) {
             return Finding::Unlocated;
         }
-        let (damaged, mut reader) = (walk().damaged_parts(epochs), walk());
-        let weight = |found: &Found| add_to_digest(0, &[found.position.into()]) | 1;
-        let (mut current, mut out_of_order, mut after) = ([0_u32; 3], NO_BYTES, Offset::ZERO);
-        for found @ Found { position, header } in walk().headers() {
-            let fields = add_to_digest(0, &[position.into(), header.base_offset.0, header.leader_epoch.0.into()]);
-            let terms = [weight(&found), fields, fields.wrapping_mul(weight(&found))];
-            current = std::array::from_fn(|at| current[at].wrapping_add(terms[at]));
-            // A batch outside the segment's offsets can never fit.
-            if !reader.is_in_range(&header) {
-                continue;
-            }
-            if contains(&damaged, position) && reader.batch_at(position).is_ok() {
-                let is_overlapped =
-                    reader.header_at(found.end()).is_ok_and(|it| it.header.base_offset < header.next_offset());
-                if header.base_offset < after || is_overlapped {
-                    out_of_order = [out_of_order[0].min(position), found.end()];
-                }
-            }
-            after = after.max(header.next_offset());
-        }
-        let (sums, doubted) = match earlier {
+        let damaged = walk().damaged_parts(epochs);
+        let (current, found) = read_headers(&walk, &damaged);
+        let (sums, known) = match earlier {
             // The sums can be compared only if the same headers are legible as before.
-            Some(Finding::Located { sums, doubted, .. }) if sums[0] == current[0] && sums != current => {
+            Some(Finding::Located { sums, out_of_order, .. }) if sums[0] == current[0] && sums != current => {
                 let [fields, product] = [1, 2].map(|at| current[at].wrapping_sub(sums[at]));
-                let changed = walk().headers().find(|found| fields.wrapping_mul(weight(found)) == product);
-                if !changed.is_some_and(|found| contains(&damaged, found.position)) {
+                let changed = walk().headers().find(|it| fields.wrapping_mul(position_hash(it.position)) == product);
+                if !changed.is_some_and(|it| contains(&damaged, it.position)) {
                     return Finding::Unlocated;
                 }
-                (sums, doubted)
+                (sums, out_of_order)
             }
             Some(Finding::Located { sums, has_changed: true, .. }) if sums == current => (sums, NO_BYTES),
-            Some(Finding::Located { doubted, .. }) => (current, doubted),
+            Some(Finding::Located { out_of_order, .. }) => (current, out_of_order),
             Some(Finding::Unlocated) | None => (current, NO_BYTES),
         };
-        let [start, end] = [doubted[0].min(out_of_order[0]), doubted[1].max(out_of_order[1])];
+        let [start, end] = [known[0].min(found[0]), known[1].max(found[1])];
         let passes_at = damaged.iter().fold(start, |at, bytes| if bytes.contains(&at) { bytes.end } else { at });
-        let has_passed = passes_at < end.min(reader.length);
-        types::mark!("doubted-batch-fits-again", has_passed);
+        let has_passed = passes_at < end.min(walk().length);
+        types::mark!("misplaced-batch-fits-again", has_passed);
         if has_passed {
             return Finding::Unlocated;
         }
-        Finding::Located { sums, has_changed: sums != current, doubted: [start, end] }
+        Finding::Located { sums, has_changed: sums != current, out_of_order: [start, end] }
     }
+}
+
+/// The `sums` and the `out_of_order` bytes of a [`Finding`], as the file shows them now.
+fn read_headers<'a, F: DiskFile + 'a>(walk: &impl Fn() -> Walk<'a, F>, damaged: &[Range<u32>]) -> ([u32; 3], [u32; 2]) {
+    let (mut sums, mut out_of_order, mut after, mut reader) = ([0_u32; 3], NO_BYTES, Offset::ZERO, walk());
+    for found @ Found { position, header } in walk().headers() {
+        let fields = add_to_digest(0, &[position.into(), header.base_offset.0, header.leader_epoch.0.into()]);
+        let terms = [position_hash(position), fields, fields.wrapping_mul(position_hash(position))];
+        sums = std::array::from_fn(|at| sums[at].wrapping_add(terms[at]));
+        // A batch outside the segment's offsets can never fit.
+        if !reader.is_in_range(&header) {
+            continue;
+        }
+        if contains(damaged, position) && reader.batch_at(position).is_ok() {
+            let is_overlapped =
+                reader.header_at(found.end()).is_ok_and(|it| it.header.base_offset < header.next_offset());
+            if header.base_offset < after || is_overlapped {
+                out_of_order = [out_of_order[0].min(position), found.end()];
+            }
+        }
+        after = after.max(header.next_offset());
+    }
+    (sums, out_of_order)
+}
+
+/// It is odd, so that a product with it loses no bit of the other factor.
+fn position_hash(position: u32) -> u32 {
+    add_to_digest(0, &[position.into()]) | 1
 }
 
 /// `parts` are ascending.

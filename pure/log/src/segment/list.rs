@@ -194,8 +194,8 @@ impl SegmentList {
         }
         for (base, finding) in self.0.iter().filter_map(|listed| Some((listed.base.0, listed.finding?))) {
             text += &format!(" {FINDING}:{base:x}");
-            if let Finding::Located { sums, has_changed, doubted } = finding {
-                let fields = sums.into_iter().chain([has_changed.into()]).chain(doubted);
+            if let Finding::Located { sums, has_changed, out_of_order } = finding {
+                let fields = sums.into_iter().chain([has_changed.into()]).chain(out_of_order);
                 fields.for_each(|field| push_hex_field(&mut text, ':', field.into()));
             }
         }
@@ -224,7 +224,7 @@ impl SegmentList {
         let finding = match fields.map(|it| u32::from_str_radix(it, 16).ok()).collect::<Option<Vec<_>>>()?[..] {
             [] => Finding::Unlocated,
             [first, second, third, changed @ 0..=1, start, end] => {
-                Finding::Located { sums: [first, second, third], has_changed: changed == 1, doubted: [start, end] }
+                Finding::Located { sums: [first, second, third], has_changed: changed == 1, out_of_order: [start, end] }
             }
             _ => return None,
         };
@@ -331,7 +331,7 @@ mod tests {
                     _ => Some(Finding::Located {
                         sums: [word(), word(), word()],
                         has_changed: word() == 0,
-                        doubted: [word(), word()],
+                        out_of_order: [word(), word()],
                     }),
                 },
             }
