@@ -166,7 +166,9 @@ impl Supervisor {
         demoted.sort_by_key(|node| self.brokers[node].sick_at);
         for node in demoted.into_iter().take(excess) {
             if let Some((watched, demotion)) = self.brokers.get_mut(&node).zip(image.demotion(node)) {
-                watched.returned = Some((now, demotion.quiet_ms));
+                // Its old delays are still in the window and can demote it again, which must not double the quiet period.
+                types::mark!("demotion-ends-to-make-room");
+                watched.returned = Some((now, demotion.quiet_ms / 2));
                 changes.insert(0, (node, None));
             }
         }
