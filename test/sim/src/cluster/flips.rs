@@ -91,13 +91,21 @@ impl Cluster {
         }
     }
 
-    /// Nothing contradicts the epoch of a last batch that a power loss finds unsynced, if the partition has had it (F20). Such a flip
-    /// is undone.
-    pub(super) fn spare_last_epochs(&self) {
-        let may_lose_unsynced = |it: &&Flips| self.faults.power == Power::GoesAt(it.victim);
-        let all = self.flips.iter().filter(may_lose_unsynced).flat_map(|it| it.all.iter().rev());
+    /// Nothing contradicts the epoch of a last batch that a power loss finds above the checkpointed recovery point, if the partition
+    /// has had it (F20). Such a flip is undone; if every append is fsynced, only while its node is down or starting.
+    pub(super) fn spare_last_epochs(&self, world: &Sim) {
+        let awaits_recovery =
+            |victim: usize| world.processes[victim].first_shard().is_none_or(|it| it.first_image.is_none());
+        let may_lose_power = |it: &&Flips| {
+            self.faults.power == Power::GoesAt(it.victim)
+                || self.faults.power == Power::GoesAnywhere && awaits_recovery(it.victim)
+        };
+        let all = self.flips.iter().filter(may_lose_power).flat_map(|it| it.all.iter().rev());
         let spared = all.filter(|flip| EPOCH.contains(&flip.bit.0) && flip.remains() && is_plausible_last_epoch(flip));
-        spared.for_each(|flip| flip.undo(&flip.disk));
+        for flip in spared {
+            types::mark!("last-epoch-spared-before-recovery", self.faults.power == Power::GoesAnywhere);
+            flip.undo(&flip.disk);
+        }
     }
 
     /// After the other faults have ended. A restart begins the wait for the first scrub again.
@@ -120,7 +128,7 @@ fn fields(scenario: &Scenario, segment: &Segment) -> &'static [Range<usize>] {
     }
 }
 
-/// Whether the flipped batch is unsynced, recovery would end the log with it, and the partition can have had its epoch.
+/// Whether the flipped batch is above the checkpointed recovery point, recovery would end the log with it, and the partition can have had its epoch.
 fn is_plausible_last_epoch(flip: &Flip) -> bool {
     let (files, name) = (flip.disk.files(), directory(&flip.path));
     let content = |wanted: &str| files.iter().find(|(path, _)| path == wanted).map_or(&[][..], |(_, bytes)| bytes);
