@@ -712,11 +712,9 @@ impl Cluster {
     fn expect_health(&self, world: &mut Sim, left_ms: u64) {
         let mut problems = self.await_health(world, left_ms);
         if let Some(remaining_ms) = self.flapping.remaining_ms(world, &problems) {
-            types::mark!("flapping-broker-delays-health");
             problems = self.await_health(world, remaining_ms);
         }
         if let Some(remaining_ms) = self.flapping.decommission_remaining_ms(world, &problems) {
-            types::mark!("demotion-delays-decommission");
             problems = self.await_health(world, remaining_ms);
         }
         replica_dump::expect_none(world, &problems);
