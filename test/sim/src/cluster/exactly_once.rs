@@ -140,6 +140,12 @@ impl Cluster {
     /// Ends the workload: open transactions complete, all records are copied, and a final reader must find them all.
     pub(super) fn finish_transactions(&mut self, world: &mut Sim, ledger: &SharedLedger) {
         ledger.borrow_mut().is_over = true;
+        // The readers have ended with an earlier check. A transaction that had written nothing by then can have committed since.
+        if ledger.borrow().checks > 0 && !ledger.borrow().uncopied().is_empty() {
+            types::mark!("transaction-commits-between-checks");
+            let recipe = reader(&self.scenario.hosts, None);
+            world.add_actor(Box::new(Reader::new(recipe, ledger.clone(), self.scenario.rng.next_u64(), false)));
+        }
         let since = world.now().at;
         // The writers' last transactions may have begun just now.
         let bound = since.plus_ms(2 * (TIMEOUT_MS_MAX + END_MS) + RECOVERY_MS);
