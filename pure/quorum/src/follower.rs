@@ -23,12 +23,8 @@ const KEEPALIVE_MS_MAX: u64 = 1000;
 
 impl<D: Disk> Quorum<D> {
     fn following(&mut self) -> Option<&mut FollowerState> {
-        match &mut self.role {
-            Role::Follower(following) => Some(following),
-            Role::Unattached(_) | Role::Prospective(_) | Role::Candidate(_) | Role::Leader(_) | Role::Resigned(_) => {
-                None
-            }
-        }
+        let Role::Follower(following) = &mut self.role else { return None };
+        Some(following)
     }
 
     pub(crate) fn drive_follower(&mut self, now: Now) {

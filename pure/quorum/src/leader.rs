@@ -59,23 +59,15 @@ impl LeaderState {
 
 impl<D: Disk> Quorum<D> {
     pub(crate) fn leading(&mut self) -> Option<&mut LeaderState> {
-        match &mut self.role {
-            Role::Leader(leading) => Some(leading),
-            Role::Unattached(_) | Role::Prospective(_) | Role::Candidate(_) | Role::Follower(_) | Role::Resigned(_) => {
-                None
-            }
-        }
+        let Role::Leader(leading) = &mut self.role else { return None };
+        Some(leading)
     }
 
     /// Becomes the leader. The epoch starts with a LeaderChange record, and with the voter set if the log has none yet
     /// and the quorum is not static.
     pub(crate) fn lead(&mut self, now: Now) {
-        let granting = match &self.role {
-            Role::Candidate(ballot) => ballot.granted.clone(),
-            Role::Unattached(_) | Role::Prospective(_) | Role::Follower(_) | Role::Leader(_) | Role::Resigned(_) => {
-                return;
-            }
-        };
+        let Role::Candidate(ballot) = &self.role else { return };
+        let granting = ballot.granted.clone();
         self.leader = Some(self.config.node);
         self.leader_endpoint = None;
         (self.lost_elections, self.deferrals_left) = (0, 0);
