@@ -1,5 +1,5 @@
 //! The endpoints of the other voters, apart from the log. A node whose log is damaged learns from them that it is not the only
-//! voter, and where to fetch the log. A lost update only delays that, so the file is not synced.
+//! voter, and where to fetch the log. Without the file, a former leader would not look for damage, so it is synced.
 
 use crate::message::Endpoint;
 use crate::storage::PARTITION_DIRECTORY;
@@ -22,5 +22,5 @@ pub(crate) fn load<D: Disk>(disk: &D) -> Vec<Endpoint> {
 
 pub(crate) fn store<D: Disk>(disk: &D, peers: &[Endpoint]) -> DiskResult<()> {
     let lines: String = peers.iter().map(|peer| format!("{} {}\n", peer.host, peer.port)).collect();
-    disk.write_small(&path(), lines.as_bytes(), false)
+    disk.write_small(&path(), lines.as_bytes(), true)
 }

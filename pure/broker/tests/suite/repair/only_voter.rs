@@ -184,3 +184,15 @@ fn a_voter_among_several_is_left_to_fetch_its_log() {
     brokers.disks[0][0].remove("__cluster_metadata-0/.vltava_peers").unwrap();
     assert_eq!(repair(&brokers.disks[0][0]), Ok(false));
 }
+
+#[test]
+fn a_voter_knows_of_the_others_after_a_power_loss() {
+    let mut brokers = Brokers::start(3, 1, 1, &[]);
+    brokers.sleep_ms(2_000);
+    for seed in 0..20 {
+        let disk = brokers.disks[0][0].deep_copy(seed);
+        disk.lose_power();
+        let peers = disk.read_small("__cluster_metadata-0/.vltava_peers", 1000).unwrap_or_default();
+        assert_eq!(String::from_utf8_lossy(&peers).lines().count(), 2, "{seed}");
+    }
+}
