@@ -9,7 +9,7 @@
 use crate::interface::operation::{FollowerActivity, PartitionChange, SessionId};
 use replica::Replica;
 use std::collections::BTreeMap;
-use types::{HashMap, Instant, LeaderEpoch, Offset, PartitionEpoch, ShardId, TopicPartition};
+use types::{HashMap, Instant, LeaderEpoch, NodeId, Offset, PartitionEpoch, ShardId, TopicPartition};
 
 #[derive(Default)]
 pub(crate) struct Subscriptions {
@@ -31,7 +31,8 @@ struct Readers {
 
 struct Subscription {
     session: SessionId,
-    is_follower: bool,
+    /// A follower's id and fetch offset.
+    follower: Option<(NodeId, Offset)>,
     seen: Visible,
 }
 
@@ -63,7 +64,7 @@ impl Visible {
 impl Subscription {
     /// Consumers wait for commits and followers for appends. A follower's session decides whether a commit wakes it too.
     fn is_woken_by(&self, now: Visible) -> bool {
-        match self.is_follower {
+        match self.follower.is_some() {
             true => Visible { committed: now.committed, ..self.seen } != now,
             false => Visible { log_end_offset: now.log_end_offset, ..self.seen } != now,
         }
@@ -75,12 +76,22 @@ impl Subscriptions {
         &mut self,
         partition: TopicPartition,
         session: SessionId,
-        is_follower: bool,
+        follower: Option<(NodeId, Offset)>,
         seen: Visible,
     ) {
         let Readers { all, has_consumers } = self.by_partition.entry(partition).or_default();
-        *has_consumers |= !is_follower;
-        let new = Subscription { session, is_follower, seen };
+        *has_consumers |= follower.is_none();
+        // A late fetch from a connection that the follower has closed lowers its offset. Only its current session can correct that.
+        let is_ahead = |it: &mut Subscription| {
+            it.session != session && it.follower.zip(follower).is_some_and(|(its, own)| its.0 == own.0 && its.1 > own.1)
+        };
+        if follower.is_some() {
+            for Subscription { session, .. } in all.extract_if(.., is_ahead) {
+                types::mark!("follower-fetches-below-its-offset");
+                self.changes.push((session.shard, PartitionChange { session: session.id, partition, wakes: true }));
+            }
+        }
+        let new = Subscription { session, follower, seen };
         match find(all, session) {
             Ok(at) => all[at] = new,
             Err(at) => {
@@ -181,8 +192,8 @@ mod tests {
     /// Both sessions have read partition 1 with five uncommitted records.
     fn subscribed() -> Subscriptions {
         let mut subscriptions = Subscriptions::default();
-        subscriptions.subscribe(partition(1), FOLLOWER, true, at(5, 0));
-        subscriptions.subscribe(partition(1), CONSUMER, false, at(5, 0));
+        subscriptions.subscribe(partition(1), FOLLOWER, Some((NodeId(2), Offset(5))), at(5, 0));
+        subscriptions.subscribe(partition(1), CONSUMER, None, at(5, 0));
         subscriptions
     }
 
@@ -199,7 +210,7 @@ mod tests {
         assert_eq!(notified(subscriptions, 2, Some(at(9, 9))), [], "no session has read it");
         assert_eq!(notified(subscriptions, 1, Some(at(5, 5))), [(1, true), (2, false)]);
         assert_eq!(notified(subscriptions, 1, Some(at(5, 5))), []);
-        subscriptions.subscribe(partition(1), CONSUMER, false, at(5, 5));
+        subscriptions.subscribe(partition(1), CONSUMER, None, at(5, 5));
         assert_eq!(notified(subscriptions, 1, Some(at(6, 5))), [(2, true)]);
         assert_eq!(notified(subscriptions, 1, Some(at(7, 7))), [(1, true)], "the follower has not read it again");
     }
@@ -221,8 +232,20 @@ mod tests {
     #[test]
     fn a_read_after_an_unnoticed_change_hides_it_from_no_other_session() {
         let subscriptions = &mut subscribed();
-        subscriptions.subscribe(partition(1), FOLLOWER, true, at(5, 5));
+        subscriptions.subscribe(partition(1), FOLLOWER, Some((NodeId(2), Offset(5))), at(5, 5));
         assert_eq!(notified(subscriptions, 1, Some(at(5, 5))), [(1, true)]);
+    }
+
+    #[test]
+    fn a_followers_lower_offset_in_another_session_wakes_only_the_one_that_is_ahead() {
+        let (subscriptions, late) = (&mut subscribed(), SessionId { id: 3, ..FOLLOWER });
+        let mut fetch = |session, node, offset| {
+            subscriptions.subscribe(partition(1), session, Some((NodeId(node), Offset(offset))), at(5, 0));
+            Vec::from_iter(subscriptions.take_changes().map(|(_, change)| (change.session, change.wakes)))
+        };
+        assert_eq!(fetch(SessionId { id: 4, ..FOLLOWER }, 3, 0), [], "it is another follower");
+        assert_eq!(fetch(late, 2, 0), [(2, true)]);
+        assert_eq!(fetch(FOLLOWER, 2, 5), [], "the two must not wake each other for ever");
     }
 
     #[test]

@@ -94,7 +94,8 @@ impl Replicas {
     ) -> Poll<Outcome> {
         let outcome = self.fetch(context, partition, read, to);
         if let Some(seen) = self.table.peek(partition).and_then(Visible::of) {
-            self.subscriptions.subscribe(partition, SessionId { shard: to.shard, id }, read.fetcher.is_some(), seen);
+            let follower = read.fetcher.map(|it| (it.id, read.offset));
+            self.subscriptions.subscribe(partition, SessionId { shard: to.shard, id }, follower, seen);
         }
         outcome
     }
