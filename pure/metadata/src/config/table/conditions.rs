@@ -11,7 +11,7 @@ pub const TABLE: &[Definition] = &[
     ),
     long(QUIET, "10000").at_least(0).cluster_wide().since(5).doc(
         "How long a degraded broker must be free of its fault before it returns. The time doubles, up to 64 times \
-         this value, if the broker is demoted again within ten times that time after its return. A new controller \
+         this value, if the broker is demoted again within ten times that time after completing it. A new controller \
          starts the time again.",
     ),
     long(TIMEOUT, NULL).at_least(500).cluster_wide().since(5).doc(
