@@ -155,7 +155,12 @@ impl Cluster {
         // A new leader that finds no intact manifest needs the operator, and a demotion may still move leaders.
         let needs_operator = |report: &PartitionReport| {
             let key = (report.topic.clone(), report.partition.partition);
-            let is_damaged = |manifest: &String| report.damage.iter().any(|it| it.reason.contains(manifest));
+            // If the newest metadata backup is damaged too, the report names the manifest that an older one expects.
+            let is_damaged = |manifest: &String| {
+                let (directory, _) = manifest.rsplit_once('/').expect("it is a manifest");
+                let is_older = |reason: &str| reason.contains(directory) && reason.ends_with("does not exist");
+                report.damage.iter().any(|it| it.reason.contains(manifest) || is_older(&it.reason))
+            };
             let Some(manifest) = manifest.as_ref().filter(|it| is_damaged(it)) else { return false };
             let id = manifest.rsplit(['/', '.']).nth(1).and_then(|id| id.parse::<ObjectId>().ok());
             let (oracle, epoch) = (self.scenario.oracle.borrow(), id.expect("it is a manifest").term.leader_epoch);
