@@ -31,8 +31,8 @@ struct Readers {
 
 struct Subscription {
     session: SessionId,
-    /// A follower's id and fetch offset.
-    follower: Option<(NodeId, Offset)>,
+    /// A follower's id, with its fetch offset and log start offset.
+    follower: Option<(NodeId, [Offset; 2])>,
     seen: Visible,
 }
 
@@ -76,12 +76,12 @@ impl Subscriptions {
         &mut self,
         partition: TopicPartition,
         session: SessionId,
-        follower: Option<(NodeId, Offset)>,
+        follower: Option<(NodeId, [Offset; 2])>,
         seen: Visible,
     ) {
         let Readers { all, has_consumers } = self.by_partition.entry(partition).or_default();
         *has_consumers |= follower.is_none();
-        // A late fetch from a connection that the follower has closed lowers its offset. Only its current session can correct that.
+        // A late fetch from a connection that the follower has closed lowers its offsets. Only its current session can correct that.
         let is_ahead = |it: &mut Subscription| {
             it.session != session && it.follower.zip(follower).is_some_and(|(its, own)| its.0 == own.0 && its.1 > own.1)
         };
@@ -192,7 +192,7 @@ mod tests {
     /// Both sessions have read partition 1 with five uncommitted records.
     fn subscribed() -> Subscriptions {
         let mut subscriptions = Subscriptions::default();
-        subscriptions.subscribe(partition(1), FOLLOWER, Some((NodeId(2), Offset(5))), at(5, 0));
+        subscriptions.subscribe(partition(1), FOLLOWER, Some((NodeId(2), [Offset(5); 2])), at(5, 0));
         subscriptions.subscribe(partition(1), CONSUMER, None, at(5, 0));
         subscriptions
     }
@@ -232,20 +232,22 @@ mod tests {
     #[test]
     fn a_read_after_an_unnoticed_change_hides_it_from_no_other_session() {
         let subscriptions = &mut subscribed();
-        subscriptions.subscribe(partition(1), FOLLOWER, Some((NodeId(2), Offset(5))), at(5, 5));
+        subscriptions.subscribe(partition(1), FOLLOWER, Some((NodeId(2), [Offset(5); 2])), at(5, 5));
         assert_eq!(notified(subscriptions, 1, Some(at(5, 5))), [(1, true)]);
     }
 
     #[test]
     fn a_followers_lower_offset_in_another_session_wakes_only_the_one_that_is_ahead() {
         let (subscriptions, late) = (&mut subscribed(), SessionId { id: 3, ..FOLLOWER });
-        let mut fetch = |session, node, offset| {
-            subscriptions.subscribe(partition(1), session, Some((NodeId(node), Offset(offset))), at(5, 0));
+        let mut fetch = |session, node, offsets: [i64; 2]| {
+            subscriptions.subscribe(partition(1), session, Some((NodeId(node), offsets.map(Offset))), at(5, 0));
             Vec::from_iter(subscriptions.take_changes().map(|(_, change)| (change.session, change.wakes)))
         };
-        assert_eq!(fetch(SessionId { id: 4, ..FOLLOWER }, 3, 0), [], "it is another follower");
-        assert_eq!(fetch(late, 2, 0), [(2, true)]);
-        assert_eq!(fetch(FOLLOWER, 2, 5), [], "the two must not wake each other for ever");
+        assert_eq!(fetch(SessionId { id: 4, ..FOLLOWER }, 3, [0, 0]), [], "it is another follower");
+        for offsets in [[0, 0], [5, 0]] {
+            assert_eq!(fetch(late, 2, offsets), [(2, true)]);
+            assert_eq!(fetch(FOLLOWER, 2, [5, 5]), [], "the two must not wake each other for ever");
+        }
     }
 
     #[test]

@@ -94,7 +94,7 @@ impl Replicas {
     ) -> Poll<Outcome> {
         let outcome = self.fetch(context, partition, read, to);
         if let Some(seen) = self.table.peek(partition).and_then(Visible::of) {
-            let follower = read.fetcher.map(|it| (it.id, read.offset));
+            let follower = read.fetcher.map(|it| (it.id, [read.offset, it.log_start_offset]));
             self.subscriptions.subscribe(partition, SessionId { shard: to.shard, id }, follower, seen);
         }
         outcome
