@@ -27,7 +27,9 @@ impl<D: Disk> Log<D> {
         let base = |at: usize| self.segments.get(at).map_or(self.end, |segment| segment.base);
         let start = if expired > 0 { self.start.max(base(expired)) } else { self.start };
         let local_start = base(count);
-        self.mark_remote_start(Some(start).filter(|start| *start < local_start))?;
+        if start < local_start || self.has_obsolete_remote_marker() {
+            self.mark_remote_start(Some(start).filter(|start| *start < local_start))?;
+        }
         if count == 0 {
             return if self.must_roll_for_upload(now.wall) { self.roll(now.wall) } else { Ok(()) };
         }

@@ -205,8 +205,10 @@ impl<D: Disk> Log<D> {
         Ok(())
     }
 
+    /// While the checkpointed log start offset is below the first segment, only the marker explains the gap after a crash.
     pub(crate) fn has_obsolete_remote_marker(&self) -> bool {
-        self.remote.as_ref().is_some_and(|remote| remote.marker.is_some()) && !self.has_remote_records()
+        let has_marker = self.remote.as_ref().is_some_and(|remote| remote.marker.is_some());
+        has_marker && self.durable_start_offset() >= self.segments[0].base
     }
 }
 

@@ -142,6 +142,25 @@ mod tests {
         [0, 3].into_iter().for_each(check_empty_recall);
     }
 
+    #[test]
+    fn the_marker_outlasts_a_recall_until_the_log_start_offset_is_checkpointed() {
+        let (disk, now) = (MemoryDisk::new(1), Now::default());
+        let identity = Identity { folder: "t-0".into(), topic: Uuid([7; 16]) };
+        let mut log = Log::create(disk.clone(), identity, Arc::default(), now);
+        log.set_checkpointed_start(Offset::ZERO);
+        let resume = Resume { start: Offset(3), end: Offset(47), producers: &[], epochs: &[] };
+        log.discard_and_resume(now, &resume, Reason::Uploaded).unwrap();
+        let mut recall = log.begin_recall(now);
+        recall.seal(now).unwrap();
+        log.adopt_segment(&mut recall).unwrap();
+        let has_marker = [0, 3].map(|checkpointed| {
+            log.set_checkpointed_start(Offset(checkpointed));
+            log.tick(now, &mut Vec::new()).unwrap();
+            disk.exists(&names::path("t-0", Offset(3), names::REMOTE))
+        });
+        assert_eq!(has_marker, [true, false]);
+    }
+
     fn check_empty_recall(start: i64) {
         let (disk, now) = (MemoryDisk::new(1), Now::default());
         let identity = Identity { folder: "t-0".into(), topic: Uuid([7; 16]) };
