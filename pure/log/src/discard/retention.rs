@@ -77,19 +77,22 @@ impl<D: Disk> Log<D> {
         };
         let deletions: Vec<Offset> = self.segments.drain(..count).map(|segment| segment.base).collect();
         self.open_files.forget(&deletions);
-        // The start may lie within a segment whose records below it are not durable either.
-        self.durability.advance(self.segments[0].base);
         self.cleaning.advance(self.start);
         self.schedule_deletion(now, &deletions, &names::SEGMENT_SUFFIXES, &permit)?;
         types::mark!(
             "epoch-ends-within-first-segment",
             self.epochs.at(self.start) > self.epochs.at(self.first_retained())
         );
-        // A power loss must not bring back records whose epochs are forgotten, so those are truncated after a sync.
-        if self.epochs.has_ended_before(self.first_retained()) {
+        if self.has_unsynced_deletion() {
             self.durability.sealed_changed();
         }
         Ok(())
+    }
+
+    /// Whether the directory needs a sync, because a power loss can bring deleted segments back until then. Their epochs must not
+    /// be forgotten before it. Nor may the recovery point pass one that was never synced, which can return torn.
+    pub(crate) fn has_unsynced_deletion(&self) -> bool {
+        self.epochs.has_ended_before(self.first_retained()) || self.synced_offset() < self.segments[0].base
     }
 
     /// Reports the log start offset in the owner's checkpoint. From the first call on, a segment is deleted only if it is below

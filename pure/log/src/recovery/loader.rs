@@ -415,10 +415,7 @@ impl<'a, D: Disk> Loader<'a, D> {
         if (self.audit.is_repairable() && !is_torn || loses_marker) && !has_batches && later.is_empty() {
             return Err(audit::loss(self.dir, segment.base, position, &format!("{why}, which a crash cannot explain")));
         }
-        // A deleted segment counts as synced, but a power loss can bring it back torn. The next snapshot has its producers.
-        let replaces = |next: &Offset| *next <= self.recovery.start_offset && self.contents.snapshots.contains(next);
-        let was_deleted = self.recovery.trust == Trust::PowerLost && later.first().is_some_and(replaces);
-        if is_durable && (has_batches || !later.is_empty()) && !self.audit.accepts_loss() && !was_deleted {
+        if is_durable && (has_batches || !later.is_empty()) && !self.audit.accepts_loss() {
             let why = format!("{why}; more batches follow, so this is not an incomplete write");
             return Err(match self.audit.summary() {
                 Some(_) => audit::loss(self.dir, segment.base, position, &why),

@@ -497,6 +497,10 @@ impl<D: Disk> Recovery<D> {
             log.remove_unloaded(&bases, &permit, &mut report.notes)?;
             log.restart_at(log.start, self.now.wall);
         }
+        if self.trust == Trust::Killed && self.recovery_point < log.segments[0].base {
+            // See `Log::has_unsynced_deletion`.
+            self.disk.sync_folder(&self.identity.folder)?;
+        }
         log.durability.reset(self.recovery_point.clamp(log.segments[0].base.min(log.end), log.end));
         // A repair or an older copy may have brought back values, which would outlive their tombstones below the cleaner offset.
         let is_confirmed =

@@ -98,15 +98,18 @@ impl<D: Disk> Log<D> {
         self.durability.sync_started();
         let directory = &self.identity.folder;
         let last = self.segments.len() - 1;
-        let mut names_changed = job.deleted_to.is_some();
+        let mut names_changed = self.has_unsynced_deletion();
         for (at, segment) in self.segments.iter_mut().enumerate() {
             let sealed = at < last;
-            if segment.bytes == 0 || (sealed && segment.sealed_synced) || (!sealed && !with_active) {
-                continue;
-            }
-            if !sealed && !segment.names_synced {
-                // If the earlier segments are deleted, this snapshot is the only record of their producers.
+            let is_skipped = segment.bytes == 0 || if sealed { segment.sealed_synced } else { !with_active };
+            // If the earlier segments are deleted, this snapshot is the only record of their producers. Local retention deletes
+            // them as soon as they are synced and uploaded.
+            if !sealed && !segment.names_synced && (!is_skipped || at > 0 && self.config.remote.is_tiered) {
                 job.paths.push(names::path(directory, segment.base, names::SNAPSHOT));
+                names_changed = true;
+            }
+            if is_skipped {
+                continue;
             }
             names_changed |= sealed || !segment.names_synced;
             segment.names_synced = true;

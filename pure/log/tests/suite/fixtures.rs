@@ -332,6 +332,36 @@ fn retention_deletes_whole_segments_after_a_delay() {
 }
 
 #[test]
+fn the_recovery_point_passes_an_unsynced_segment_only_once_its_deletion_is_durable() {
+    for is_killed in [false, true] {
+        let mut world = World::new(Config { segment_bytes: 500, ..Config::default() });
+        for _ in 0..3 {
+            world.append(Template::default(), 1, 300).unwrap();
+        }
+        world.disk.sync_folder("").unwrap();
+        world.disk.sync_folder("t-0").unwrap();
+        world.log.set_start_offset(Offset(2));
+        world.log.tick(world.now(), &mut Vec::new()).unwrap();
+        let first = "t-0/00000000000000000000.log";
+        assert!(!world.disk.exists(first));
+        assert_eq!(world.log.synced_offset(), Offset(0));
+        if is_killed {
+            world.recover(Trust::Killed);
+        } else {
+            assert!(world.log.has_sealed_unsynced());
+            let job = world.log.start_sealed_sync();
+            world.log.sync_done(job.run()).unwrap();
+        }
+        assert_eq!(world.log.synced_offset(), Offset(2));
+        for seed in 0..20 {
+            let disk = world.disk.deep_copy(seed);
+            disk.lose_power();
+            assert!(!disk.exists(first), "seed {seed}, killed: {is_killed}");
+        }
+    }
+}
+
+#[test]
 fn corruption_is_truncated_or_reported() {
     let mut out = String::new();
     type Act<'a> = &'a dyn Fn(&World);

@@ -560,6 +560,36 @@ fn an_abort_between_the_checkpoint_and_a_producer_snapshot_is_not_lost() {
 }
 
 #[test]
+fn recovery_replaces_the_producer_snapshots_that_a_repair_has_removed() {
+    let mut writer = Writer::new(1);
+    writer.rounds(6);
+    writer.sync();
+    let mut remaining = files(&writer.disk);
+    let is_snapshot = |path: &String, _: &mut Vec<u8>| path.ends_with(".snapshot");
+    let removed = Files::from_iter(remaining.extract_if(.., is_snapshot));
+    assert!(removed.len() > 1);
+    let disk = disk_with(&remaining);
+    Checkpoint::of(&writer.log, false).recover(&disk, config(), Trust::Killed).unwrap();
+    assert_eq!(Files::from_iter(files(&disk).extract_if(.., is_snapshot)), removed);
+}
+
+#[test]
+fn a_tiered_segment_counts_as_synced_only_with_the_snapshot_that_follows_it() {
+    let (mut writer, mut config) = (Writer::new(1), config());
+    config.remote.is_tiered = true;
+    writer.log.set_config(Arc::new(config));
+    writer.rounds(2);
+    let job = writer.log.start_sealed_sync();
+    writer.log.sync_done(job.run()).unwrap();
+    let path = format!("t-0/{:020}.snapshot", writer.log.synced_offset().0);
+    for seed in 0..20 {
+        let disk = writer.disk.deep_copy(seed);
+        disk.lose_power();
+        assert_eq!(files(&disk).get(&path), Some(&files(&writer.disk)[&path]), "seed {seed}");
+    }
+}
+
+#[test]
 fn a_changed_transaction_index_fails_scrubs_uploads_and_compaction() {
     let mut writer = Writer::new(1);
     writer.rounds(6);
