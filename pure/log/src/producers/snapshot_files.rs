@@ -9,7 +9,7 @@
 //! small `segment.bytes` is therefore expensive.
 
 use crate::disk::if_exists;
-use crate::producers::producer_snapshot;
+use crate::producers::{Producers, producer_snapshot};
 use crate::state::Frozen;
 use crate::{Disk, DiskError, DiskFile, Error, ErrorKind, Log, Open, names};
 use std::sync::Arc;
@@ -19,6 +19,8 @@ use types::Offset;
 const INLINE_BYTES_MAX: usize = 64 << 10;
 /// If segments roll faster than the disk takes their snapshots, the append waits for the oldest.
 const QUEUED_MAX: usize = 16;
+/// A replay replaces the small snapshots of so many last segments, which takes at most 16 MiB.
+const REPLACED_MAX: usize = 256;
 
 /// The result of writing a snapshot under a temporary name.
 #[derive(Clone, Debug)]
@@ -49,6 +51,12 @@ impl Staged {
         }
         Staged { frozen, name: written.map(|()| name) }
     }
+}
+
+/// The snapshot at `offset`. `None` if it is missing or invalid.
+pub(crate) fn read(disk: &impl Disk, directory: &str, offset: Offset) -> Result<Option<Producers>, Error> {
+    let path = names::path(directory, offset, names::SNAPSHOT);
+    Ok(if_exists(disk.read_small(&path, producer_snapshot::BYTES_MAX))?.and_then(producer_snapshot::decode))
 }
 
 impl<D: Disk> Log<D> {
@@ -89,13 +97,16 @@ impl<D: Disk> Log<D> {
         frozen
     }
 
-    /// Called when a replay reaches the start of a segment without a usable snapshot. A crash may have lost it from the queue,
-    /// and it must exist before the earlier segments are deleted.
+    /// Called when a replay reaches the start of a segment. A crash may have lost its snapshot, or a repair removed it, and it must
+    /// exist before the earlier segments are deleted. The next sync writes it, after the transaction indexes that the replay rebuilds.
     pub(crate) fn replace_lost_snapshot(&mut self, segment: usize) {
         let offset = self.segments[segment].base;
-        let was_queued = producer_snapshot::size_bytes(&self.producers) > INLINE_BYTES_MAX
-            && segment + QUEUED_MAX >= self.segments.len();
-        if was_queued && self.producer_schedule.queued().all(|queued| queued.offset != offset) {
+        let is_large = producer_snapshot::size_bytes(&self.producers) > INLINE_BYTES_MAX;
+        let is_recent = segment + if is_large { QUEUED_MAX } else { REPLACED_MAX } >= self.segments.len();
+        let is_queued = self.producer_schedule.queued().any(|queued| queued.offset == offset);
+        let is_valid = || matches!(read(&self.disk, &self.identity.folder, offset), Ok(Some(_)));
+        if is_recent && !is_queued && !self.producers.is_empty() && !is_valid() {
+            types::mark!("small-snapshot-replaced", !is_large);
             self.producer_schedule.queue(Arc::new(Frozen { offset, producers: self.producers.freeze() }));
             self.durability.sealed_changed();
         }

@@ -378,7 +378,13 @@ impl<D: Disk> Recovery<D> {
             segment.times.release();
         }
         log.segments.shrink_to_fit();
-        if self.trust == Trust::PowerLost || self.config.flush_messages == 1 || log.has_damaged_segment() {
+        // After another crash, a later snapshot could keep the replay from replacing these again.
+        let lacks_snapshots = log.producer_schedule.queued().next().is_some();
+        if self.trust == Trust::PowerLost
+            || self.config.flush_messages == 1
+            || log.has_damaged_segment()
+            || lacks_snapshots
+        {
             // Truncated data must not reappear after the next power loss, and records whose commit requires a sync must
             // not appear uncommitted again. Nor may damaged ones pass for a torn write.
             let job = log.start_sync();

@@ -1,7 +1,7 @@
 //! Rebuilds the producer state and the transaction indexes from a snapshot and the batches after it.
 
 use crate::disk::if_exists;
-use crate::producers::{BATCHES_KEPT, Producers, producer_snapshot, read_marker};
+use crate::producers::{BATCHES_KEPT, Producers, read_marker, snapshot_files};
 use crate::read::timestamps::read_batch;
 use crate::recovery::audit::loss;
 use crate::segment::scan::Found;
@@ -23,12 +23,8 @@ impl<D: Disk> Log<D> {
         let names = if_exists(self.disk.list(&self.identity.folder))?.unwrap_or_default();
         for name in names.iter().rev() {
             let Some((offset, names::SNAPSHOT)) = names::parse(name) else { continue };
-            if offset < first || offset > below {
-                continue;
-            }
-            let path = format!("{}/{name}", self.identity.folder);
-            if let Some(producers) =
-                producer_snapshot::decode(self.disk.read_small(&path, producer_snapshot::BYTES_MAX)?)
+            if (first..=below).contains(&offset)
+                && let Some(producers) = snapshot_files::read(&self.disk, &self.identity.folder, offset)?
             {
                 return Ok((producers, offset));
             }
@@ -43,7 +39,7 @@ impl<D: Disk> Log<D> {
         // They are written at the end. After a failure, the segment list must still confirm the old ones.
         let mut indexes = Vec::new();
         for at in self.segment_of(from)..self.segments.len() {
-            if verifies && self.segments[at].base > from {
+            if self.segments[at].base > from {
                 self.replace_lost_snapshot(at);
             }
             let dir = PartitionDir { disk: &self.disk, path: &self.identity.folder };

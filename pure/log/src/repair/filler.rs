@@ -14,7 +14,7 @@
 use super::Survey;
 use super::hole::Hole;
 use super::walk::reach;
-use crate::producers::{producer_snapshot, read_marker};
+use crate::producers::{read_marker, snapshot_files};
 use crate::read::timestamps::read_batch;
 use crate::recovery::leftovers::Contents;
 use crate::segment::damage::DamagedRange;
@@ -143,9 +143,7 @@ impl<D: Disk> Filler<'_, D> {
         let indexed_to = if trust == Trust::PowerLost { recovery_point.min(offsets.end) } else { offsets.end };
         let (dir, mut open) = (self.recovery.partition_dir(), BTreeMap::new());
         for offset in self.contents.snapshots.iter().filter(|offset| **offset <= indexed_to) {
-            let bytes =
-                dir.disk.read_small(&names::path(dir.path, *offset, names::SNAPSHOT), producer_snapshot::BYTES_MAX)?;
-            let Some(producers) = producer_snapshot::decode(bytes) else { continue };
+            let Some(producers) = snapshot_files::read(dir.disk, dir.path, *offset)? else { continue };
             open.insert(*offset, producers.open().map(|(start, id)| (id, start)).collect());
         }
         Ok(Outcomes { aborts, unindexed: unindexed.collect(), open })
