@@ -62,11 +62,11 @@ impl<D: Disk> Log<D> {
         if active.bytes > 0 {
             return self.roll(now.wall);
         }
-        // The new segment would have the same name, which must not be missing after a crash.
-        let path = names::path(&self.identity.folder, active.base, names::LOG);
-        self.disk.open(&format!("{path}.tmp"), Open::Create)?.sync()?;
-        self.disk.rename(&format!("{path}.tmp"), &path)?;
-        (active.file, active.is_truncated, active.names_synced) = (None, false, false);
+        // The new segment would have the same name, which must not be missing after a crash. The file is closed first, because it
+        // may be replaced even if the call fails.
+        (active.file, active.names_synced) = (None, false);
+        self.disk.write_small(&names::path(&self.identity.folder, active.base, names::LOG), &[], true)?;
+        active.is_truncated = false;
         Ok(())
     }
 

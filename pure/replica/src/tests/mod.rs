@@ -261,6 +261,18 @@ fn an_unfinished_copy_of_a_purged_log_continues_only_from_the_same_leader() {
 }
 
 #[test]
+fn a_checkpoint_does_not_count_if_the_log_start_offset_was_lowered_meanwhile() {
+    let mut replica = replica(&MemoryDisk::new(1), Config::default());
+    replica.append(now(5), batch(&["a", "b", "c"], 5), Origin::Client, Acks::All).unwrap();
+    let checkpointed = |replica: &Replica<MemoryDisk>| replica.log().unwrap().checkpointed_start();
+    replica.adopt_start_offset(now(6), Offset(3)).unwrap();
+    replica.await_start_checkpoint(Offset(0));
+    replica.restart_outdated(now(7), Offset(1)).unwrap();
+    assert_eq!((replica.start_checkpointed(Offset(3)), checkpointed(&replica)), (Some(Offset(1)), Some(Offset(0))));
+    assert_eq!((replica.start_checkpointed(Offset(1)), checkpointed(&replica)), (None, Some(Offset(1))));
+}
+
+#[test]
 fn an_idle_partition_is_small() {
     // Ten thousand of them share a node.
     assert!(size_of::<Replica<MemoryDisk>>() <= 1024, "{}", size_of::<Replica<MemoryDisk>>());
