@@ -31,7 +31,7 @@ pub(crate) struct Loader<'a, D: Disk> {
     report: &'a mut Report,
     /// The offset after the last batch seen. Behind a gap it is below the current segment's base offset.
     after: Offset,
-    /// The position of the last batch seen, if a gap precedes it within its segment.
+    /// The position of the last batch seen, if a gap precedes it within its segment; or of an earlier one whose gap the scan ends in.
     behind_gap: Option<u32>,
 }
 
@@ -244,7 +244,7 @@ impl<'a, D: Disk> Loader<'a, D> {
         segment.bytes = from;
         self.report.scanned_bytes += u64::from(*length - from);
         let mut scan = Scan::new(file, from, *length);
-        let mut expected = segment.base;
+        let (mut expected, mut last_gap) = (segment.base, None::<Found>);
         self.behind_gap = None;
         loop {
             let found = match scan.next() {
@@ -262,10 +262,16 @@ impl<'a, D: Disk> Loader<'a, D> {
                     "clean-start-verifies-unconfirmed-batch",
                     self.recovery.trust == Trust::Stopped && verifies
                 );
+                // Batches with the same flipped bit confirm each other, until an intact one returns into the gap before them.
+                let returns =
+                    |it: &Found| self.audit.is_repairable() && found.header.base_offset < it.header.base_offset;
+                types::mark!("batch-returns-into-gap", self.behind_gap.is_none() && last_gap.filter(returns).is_some());
+                self.behind_gap = self.behind_gap.or(last_gap.filter(returns).map(|it| it.position));
                 return Ok(Some(why));
             }
             let is_gap = found.header.base_offset > expected && (found.position == 0 || found.position > from);
             (expected, self.behind_gap) = (found.header.next_offset(), is_gap.then_some(found.position));
+            last_gap = is_gap.then_some(found).or(last_gap);
             segment.note(&found.header, self.log.config.index_interval_bytes, self.recovery.now.wall);
             // If the scan begins within a segment, the batch before its first is unknown.
             let after =

@@ -122,10 +122,11 @@ impl Hole {
     }
 
     /// If the epochs differ at the anchor, one of the logs continues with a deposed leader's batches. The source is still of
-    /// use if the summary confirms this log's epochs up to there, or its `last` batch for the hole is the last damaged one.
+    /// use if the summary confirms this log's epochs up to there, or its `last` batch for the hole is a damaged one.
     /// `is_own` then checks each batch.
     fn tolerates_divergence(&self, anchor: Anchor, last: Option<Anchor>, survey: &Survey) -> bool {
-        let ends_alike = last == self.claimed && last.is_some_and(|it| survey.stored_epochs.has(it));
+        let ends_alike =
+            last.is_some_and(|it| survey.stored_epochs.has(it) && (last == self.claimed || self.claims(it.crc)));
         survey.stored_epochs.has(anchor) && (survey.stored_epochs.known.offsets.contains(&anchor.offset) || ends_alike)
     }
 
@@ -144,7 +145,9 @@ impl Hole {
         let is_covered = self.anchor.is_some_and(|anchor| match proof {
             Proof::SharedBatch => header.leader_epoch <= anchor.epoch,
             Proof::SameLeader => {
-                header.leader_epoch == anchor.epoch
+                // The anchor's epoch may be damaged too, if the next batch has the same flipped bit.
+                let is_doubted = survey.stored_epochs.known.all.contradicts(anchor.offset, anchor.epoch);
+                header.leader_epoch == anchor.epoch && (!is_doubted || self.claims(header.crc))
                     || survey.stored_epochs.has(anchor) && self.had_epoch_of(Anchor::of(header), survey)
             }
         });

@@ -57,7 +57,7 @@ pub(crate) struct Claimed {
     /// Absent if its checksum matches. Its base offset or epoch is then what is wrong, or a lost write has brought it back.
     pub last: Option<Found>,
     pub records: i64,
-    /// The checksum fields of the last headers, including illegible ones whose position is known.
+    /// The checksum fields of the last headers, including illegible ones that follow another or have only one wrong field.
     pub crcs: VecDeque<u32>,
     /// Those that belong to none of the headers.
     illegible_bytes: usize,
@@ -173,17 +173,15 @@ impl<'a, F: DiskFile> Walk<'a, F> {
         Ok(found)
     }
 
-    /// Whether the next batches have higher offsets. With `needs_all`, all `LOOKAHEAD` of them must exist. Otherwise one that
-    /// follows without a gap, or the end of the file, is enough.
+    /// Whether the next batches have higher offsets. With `needs_all`, all `LOOKAHEAD` of them must exist. Otherwise the end of
+    /// the file is enough, or one that follows without a gap, unless a later one shows that it has the same flipped bit.
     pub fn continues_in_order(&mut self, found: &Found, needs_all: bool) -> bool {
-        let (mut position, mut end) = (found.end(), found.header.next_offset());
+        let (mut position, mut end, mut is_joined) = (found.end(), found.header.next_offset(), false);
         for _ in 0..LOOKAHEAD {
-            let Ok(next) = self.header_at(position) else { return !needs_all && position == self.length };
-            if next.header.base_offset == end && !needs_all {
-                return true;
-            }
+            let Ok(next) = self.header_at(position) else { return is_joined || !needs_all && position == self.length };
+            is_joined |= next.header.base_offset == end && !needs_all;
             if next.header.base_offset < end || !self.is_in_range(&next.header) {
-                return false;
+                return is_joined && next.header.base_offset >= found.header.base_offset;
             }
             (position, end) = (next.end(), next.header.next_offset());
         }
@@ -230,14 +228,24 @@ impl<'a, F: DiskFile> Walk<'a, F> {
     /// It recognizes only the headers whose record count fits their offsets.
     pub fn claimed(&mut self, bytes: Range<u32>) -> Claimed {
         let (mut claimed, mut covered_to) = (Claimed::default(), bytes.start as usize);
+        let mut next_header = covered_to;
         for position in bytes.clone() {
-            let header = Header::parse_lenient(self.read(position, HEADER_BYTES)).ok();
-            let header = header.filter(|it| it.record_count > 0 && !it.lacks_records());
-            if header.is_some() || position as usize == covered_to {
+            let Some(header) = self.damaged_header_at(position) else { break };
+            let has_count = header.record_count > 0 && !header.lacks_records();
+            let is_legible = has_count && Header::parse_lenient(self.read(position, HEADER_BYTES)).is_ok();
+            let fits = header.batch_length > 0
+                && (HEADER_BYTES..=(bytes.end - position) as usize).contains(&header.size_bytes());
+            let fields = [header.magic == 2, has_count, fits, (Offset::ZERO..self.limit).contains(&header.base_offset)];
+            let has_one_wrong_field = fields.into_iter().filter(|is_plausible| !is_plausible).count() == 1;
+            if is_legible || has_one_wrong_field || [covered_to, next_header].contains(&(position as usize)) {
+                types::mark!("illegible-header-behind-another", !is_legible && position as usize != covered_to);
                 claimed.crcs.drain(..claimed.crcs.len().saturating_sub(CRCS_MAX - 1));
-                claimed.crcs.extend(self.damaged_header_at(position).map(|it| it.crc));
+                claimed.crcs.push_back(header.crc);
+                next_header = if fits { position as usize + header.size_bytes() } else { next_header };
             }
-            let Some(header) = header else { continue };
+            if !is_legible {
+                continue;
+            }
             claimed.illegible_bytes += self.illegible_bytes(claimed.last, covered_to, position);
             claimed.records += i64::from(header.record_count);
             (claimed.last, covered_to) = (Some(Found { position, header }), position as usize + header.size_bytes());

@@ -133,6 +133,15 @@ fn a_raised_base_offset_beside_other_damage_does_not_move_the_end_offset() {
 }
 
 #[test]
+fn equal_flips_in_adjacent_base_offsets_do_not_move_the_end_offset() {
+    for first in [0, 2] {
+        let files = flipped(&[0; 8], &[(first, BASE_OFFSET - 2, 128), (first + 1, BASE_OFFSET - 2, 128)]);
+        assert!(checkpoint().recover(&disk_with(&files), config(), Trust::PowerLost).is_err(), "{first}");
+        assert_eq!(surveyed(&files, 0), format!("end 8 in epoch 0, holes [{first}..{}]", first + 3));
+    }
+}
+
+#[test]
 fn a_raised_base_offset_before_an_illegible_header_is_damage_in_a_sealed_segment() {
     let check = |flips: &[Flip], expected: &str| assert_eq!(surveyed(&flipped(&[0; 14], flips), 0), expected);
     check(&[(2, BASE_OFFSET, 4), (3, MAGIC, 1)], "end 14 in epoch 0, holes [2..4]");
@@ -551,6 +560,34 @@ fn an_epoch_checkpoint_that_no_summary_covers_needs_the_damaged_bytes_to_vouch_f
         assert!(is_filled(3, field, &behind, "0\n2\n0 0\n1 4\n"), "{field}");
         assert!(!is_filled(4, field, &deposed, "0\n2\n0 0\n1 5\n"), "{field}");
     }
+}
+
+#[test]
+fn a_source_that_lacks_the_anchor_fills_a_hole_whichever_field_of_each_header_is_wrong() {
+    let epochs = [0, 0, 0, 0, 1, 1];
+    let fields = [BASE_OFFSET - 6, LENGTH, EPOCH_SIGN, MAGIC, CRC, LAST_OFFSET_DELTA, VALUE];
+    let (behind, mut diverged, mut refused) = (written(&epochs[..4]), written(&epochs[..4]), Vec::new());
+    diverged.update(2, 3);
+    for (first, second) in fields.into_iter().flat_map(|first| fields.map(|second| (first, second))) {
+        let flips = [(2, first, 4), (2, VALUE + 1, 1), (3, second, 4), (3, VALUE + 1, 1)];
+        let survey = step(&disk_with(&flipped(&epochs, &flips)), 1, Action::Survey);
+        let wanted = survey.hole_after(Offset::ZERO).unwrap();
+        let fills = [&behind, &diverged].map(|source| survey.accept(&wanted, &salvage(source, &wanted)).is_some());
+        refused.extend((fills != [true; 2]).then_some((first, second, fills)));
+    }
+    assert_eq!(refused, []);
+}
+
+#[test]
+fn an_anchor_with_a_lowered_epoch_does_not_vouch_for_a_deposed_leaders_batch() {
+    let epochs = [0, 0, 0, 0, 1, 1, 1];
+    let mut deposed = written(&epochs[..4]);
+    deposed.update(1, 3);
+    let disk = disk_with(&flipped(&epochs, &[(4, VALUE, 1), (5, EPOCH, 1), (6, EPOCH, 1)]));
+    let survey = step(&disk, 1, Action::Survey);
+    let wanted = survey.hole_after(Offset::ZERO).unwrap();
+    assert_eq!(wanted.offsets, Offset(4)..Offset(5));
+    assert!(survey.accept(&wanted, &salvage(&deposed, &wanted)).is_none());
 }
 
 #[test]
