@@ -41,7 +41,7 @@ pub(super) struct Flip {
     pub disk: MemoryDisk,
     pub path: String,
     pub position: usize,
-    damaged: Vec<u8>,
+    pub damaged: Vec<u8>,
     /// The position within the batch, and the mask.
     pub bit: (usize, u8),
 }

@@ -4,7 +4,7 @@
 //! Uses its own random stream, so that other scenarios do not change.
 
 use super::damage::{CHECKED, Damage, Flip, SCRUB_INTERVAL, Segment};
-use super::{Cluster, Faults, Power, RECOVERY_MS};
+use super::{Cluster, Faults, Power, RECOVERY_MS, node, replica_dump};
 use crate::ledger::SharedLedger;
 use crate::mix::{Mix, Part};
 use crate::scenario::{Kind, Scenario, Sim};
@@ -12,7 +12,7 @@ use log::MemoryDisk;
 use record::{Batches, Header};
 use std::collections::BTreeSet;
 use std::ops::Range;
-use types::Rng;
+use types::{Instant, Rng};
 
 const SALT: u64 = 0x666c_6970;
 /// Positions in a batch.
@@ -21,6 +21,8 @@ const LENGTH: Range<usize> = 8..12;
 const EPOCH: Range<usize> = 12..16;
 /// No run has so many elections.
 const EPOCH_MAX: i32 = 63;
+/// For so long after its write, a leader sends a batch to its followers without verifying it (F17).
+const UNVERIFIED_US: u64 = 20_000;
 const RESTARTS: [Part; 6] =
     [Part::Kills, Part::Stops, Part::PowerLoss, Part::LostDisk, Part::FailedDirectory, Part::FullDisk];
 
@@ -32,6 +34,8 @@ pub(super) struct Flips {
     pub victim: usize,
     scrub_interval_ms: u64,
     pub all: Vec<Flip>,
+    /// The victim's segments, at least `UNVERIFIED_US` before the next flip.
+    earlier: Vec<File>,
 }
 
 /// Older nodes do not repair each other, and the monitor of the groups reads the disks.
@@ -47,7 +51,13 @@ impl Flips {
         let unsynced = if let Power::GoesAt(process) = faults.power { Some(process) } else { None };
         let victim = faults.wipe.or(loses_directory).or(unsynced).unwrap_or_else(|| damage.below(count));
         let scrub_interval_ms = 2_000 + damage.0.below(18_000);
-        scenario.kind.flips_bits().then_some(Flips { damage, victim, scrub_interval_ms, all: Vec::new() })
+        scenario.kind.flips_bits().then_some(Flips {
+            damage,
+            victim,
+            scrub_interval_ms,
+            all: Vec::new(),
+            earlier: Vec::new(),
+        })
     }
 
     pub fn settings(&self) -> (String, String) {
@@ -65,15 +75,27 @@ impl Flips {
 }
 
 impl Cluster {
+    /// Runs until the next faults.
+    pub(super) fn run_until_flip(&mut self, world: &mut Sim, until: Instant) {
+        let before = Instant(until.0.saturating_sub(UNVERIFIED_US));
+        if let Some(flips) = self.flips.as_mut().filter(|_| before >= world.now().at) {
+            world.run(before);
+            flips.earlier = segments_of(world, |process| process == flips.victim);
+        }
+        world.run(until);
+    }
+
     pub(super) fn flip_bit(&mut self, world: &mut Sim, ledger: Option<&SharedLedger>) {
         // If replicas restart, they cannot show that a batch which only the victim has was uncommitted (F1).
         let needs_copy = RESTARTS.into_iter().any(|part| self.has(part));
-        let Some(Flips { damage, victim, all, .. }) = &mut self.flips else { return };
-        let others = segments_of_others(world, *victim);
+        let Some(Flips { damage, victim, all, earlier, .. }) = &mut self.flips else { return };
+        let others = segments_of(world, |process| process != *victim);
         for flip in all.iter() {
-            let is_copy = |(path, bytes): &&File| directory(path) == directory(&flip.path) && flip.is_in(bytes);
-            let copy = others.iter().find(is_copy).map(|(path, _)| path);
-            assert_eq!(copy, None, "another replica has copied a damaged batch of {}", flip.path);
+            let is_copy = |(path, bytes): &File| directory(path) == directory(&flip.path) && flip.is_in(bytes);
+            if others.iter().any(is_copy) {
+                replica_dump::print(world, &[directory(&flip.path).to_owned()]);
+                panic!("another replica has copied a damaged batch of {}", flip.path);
+            }
         }
         let Some(segment) = damage.pick(world, *victim, |_| true).filter(|_| damage.0.one_in(2)) else { return };
         let fields = fields(&self.scenario, &segment);
@@ -84,6 +106,16 @@ impl Cluster {
         wanted.retain(|(_, batch)| copies.contains(batch) || !needs_copy && record::crc_matches(batch));
         let wanted = BTreeSet::from_iter(wanted.into_iter().map(|(offset, _)| offset));
         let flip = damage.flip_within(world, (*victim, segment), range, |offset| wanted.contains(&offset));
+        let leads = |flip: &Flip| {
+            let leader = replica_dump::newest_state(world, directory(&flip.path)).and_then(|it| it.leader);
+            let is_running = world.processes[*victim].first_shard().is_some();
+            is_running && leader == Some(node(*victim))
+        };
+        if let Some(flip) = flip.as_ref().filter(|flip| is_unverified(flip, earlier) && leads(flip)) {
+            types::mark!("header-of-new-batch-spared");
+            world.trace.say(world.now().at, format_args!("that flip is undone, because the batch is new (F17)"));
+            return flip.disk.rot(&flip.path, (flip.position + flip.bit.0) as u64, flip.bit.1);
+        }
         // A bit that flips twice is right again.
         if let Some(flip) = flip.filter(|flip| !copies.iter().any(|copy| flip.is_in(copy))) {
             all.push(flip);
@@ -145,9 +177,18 @@ fn is_plausible_last_epoch(flip: &Flip) -> bool {
         && (0..=EPOCH_MAX).contains(&header.leader_epoch.0)
 }
 
-fn segments_of_others(world: &Sim, victim: usize) -> Vec<File> {
-    let others = world.processes.iter().enumerate().filter(|(process, _)| *process != victim);
-    let files = others.flat_map(|(_, it)| &it.program.disks).flat_map(MemoryDisk::files);
+/// Whether the flip is in the base offset or the epoch of a batch that is newer than the `earlier` segments (F17).
+fn is_unverified(flip: &Flip, earlier: &[File]) -> bool {
+    let has_batch = |(path, bytes): &File| {
+        let rest = bytes.get(flip.position + EPOCH.end..).unwrap_or_default();
+        *path == flip.path && rest.starts_with(&flip.damaged[EPOCH.end..])
+    };
+    [BASE_OFFSET, EPOCH].iter().any(|field| field.contains(&flip.bit.0)) && !earlier.iter().any(has_batch)
+}
+
+fn segments_of(world: &Sim, is_wanted: impl Fn(usize) -> bool) -> Vec<File> {
+    let processes = world.processes.iter().enumerate().filter(|(process, _)| is_wanted(*process));
+    let files = processes.flat_map(|(_, it)| &it.program.disks).flat_map(MemoryDisk::files);
     files.filter(|(path, _)| path.ends_with(".log")).collect()
 }
 

@@ -495,7 +495,7 @@ impl Cluster {
         let often = [60, 300, 1200][usize::try_from(self.scenario.rng.below(3)).expect("small")];
         while world.now().at < until {
             let step = world.now().at.plus_ms(1 + self.scenario.rng.below(often));
-            world.run(step);
+            self.run_until_flip(world, step);
             self.fault(world);
             if self.has(Part::ZooKeeper) {
                 self.zookeeper_fault(world);
