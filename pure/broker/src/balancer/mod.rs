@@ -354,7 +354,6 @@ impl Balancer {
             // An unfinished copy is not worth waiting for its directory.
             let absence = image.partition(step.partition).and_then(|state| absence(&image, state, step.to));
             let has_target_failed = matches!(absence, Some(Absent::Directory(..)));
-            types::mark!("move-to-failed-directory", has_target_failed);
             let is_target_full = self.reports.get(&step.to).is_some_and(|it| it.load.is_full_for(step.partition));
             is_cancelled || is_target_lost || is_target_full || has_target_failed
         };

@@ -71,7 +71,6 @@ impl Replication {
             return;
         };
         let requested = part.requested;
-        types::mark!("copy-response-for-earlier-replica", channel == RpcChannel::Copy && requested.is_none());
         let now = context.now;
         let is_held = replicas.is_held(partition);
         let Some(replica) = replicas.get(partition) else { return };
