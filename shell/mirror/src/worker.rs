@@ -192,9 +192,8 @@ pub(crate) async fn gather(local: &Peer, name: Option<&str>) -> Vec<LinkStatus> 
     for (node, response) in brokers.iter().zip(join_all(calls).await) {
         let mut reported = response.ok().and_then(|response| query.read(response).ok()).unwrap_or_default();
         for link in &mut links {
-            let part = reported.iter_mut().find(|it| it.name == link.name).map(std::mem::take);
-            match part {
-                Some(part) => link.merge(part),
+            match reported.iter_mut().find(|it| it.name == link.name) {
+                Some(part) => link.merge(std::mem::take(part)),
                 None => link.unreachable.push(node.0),
             }
         }

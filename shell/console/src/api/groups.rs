@@ -33,8 +33,7 @@ pub async fn list(call: &Call) -> Outcome {
     let topics = consumed_topics(call, &positions).await?;
     let exists: BTreeSet<&Text> = topics.iter().map(|topic| &topic.name).collect();
     positions.values_mut().for_each(|positions| positions.retain(|(topic, _), _| exists.contains(topic)));
-    let rows: Vec<_> = page.iter().map(|(_, group)| (group, positions.remove(group.id.as_str()))).collect();
-    Ok(Reply::Json(json!({ "total": groups.len(), "groups": summaries(call, &topics, &rows).await })))
+    Ok(Reply::Json(json!({ "total": groups.len(), "groups": summaries(call, &topics, page, positions).await })))
 }
 
 /// The groups that have offsets in a topic, with their lag in it.
@@ -45,8 +44,7 @@ pub async fn of_topic(call: &Call) -> Outcome {
     groups.retain(|(_, group)| positions.contains_key(group.id.as_str()));
     sort(&mut groups);
     let page = call.params.page(&groups)?;
-    let rows: Vec<_> = page.iter().map(|(_, group)| (group, positions.remove(group.id.as_str()))).collect();
-    Ok(Reply::Json(json!({ "total": groups.len(), "groups": summaries(call, &[topic], &rows).await })))
+    Ok(Reply::Json(json!({ "total": groups.len(), "groups": summaries(call, &[topic], page, positions).await })))
 }
 
 async fn listed(call: &Call) -> Result<Vec<Listed>, ApiError> {
@@ -102,9 +100,10 @@ async fn positions(call: &Call, groups: &[Listed], topic: Option<&Text>) -> BTre
     positions
 }
 
-async fn summaries(call: &Call, topics: &[Topic], rows: &[(&ListedGroup, Option<Positions>)]) -> Value {
+async fn summaries(call: &Call, topics: &[Topic], page: &[Listed], mut by_group: BTreeMap<Text, Positions>) -> Value {
     let (starts, ends) = lookup::bounds(call, topics).await;
-    let summary = |(group, positions): &(&ListedGroup, Option<Positions>)| {
+    let summary = |(_, group): &Listed| {
+        let positions = by_group.remove(group.id.as_str());
         let is_share = GroupOffsets::of_listed(group).is_share;
         let lags = positions
             .iter()
@@ -126,5 +125,5 @@ async fn summaries(call: &Call, topics: &[Topic], rows: &[(&ListedGroup, Option<
             "topic_count": topics.len(), "topics": topics.into_iter().take(3).collect::<Value>(),
         })
     };
-    rows.iter().map(summary).collect()
+    page.iter().map(summary).collect()
 }

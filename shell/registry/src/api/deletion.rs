@@ -15,20 +15,11 @@ impl Call<'_> {
         let (place, version) = self.select(subject, selector, is_permanent || selector != Selector::Latest)?;
         self.require_writable(subject)?;
         let described = format!("Subject '{subject}' Version {}", place.1);
-        match (is_permanent, version.is_deleted) {
-            (false, true) => {
-                let message = format!("{described} was soft deleted. Set permanent=true to delete permanently");
-                return Err(ApiError::new(VERSION_SOFT_DELETED, message));
-            }
-            (true, false) => {
-                let message = format!("{described} was not deleted first before being permanently deleted");
-                return Err(ApiError::new(VERSION_NOT_SOFT_DELETED, message));
-            }
-            (false, false) => {
-                self.changes.push(Change::version(subject, place.1, &Version { is_deleted: true, ..version.clone() }))
-            }
-            (true, true) => self.changes.push(Change::tombstone(Key::Schema(subject.clone(), place.1))),
-        }
+        self.require_order(&described, version.is_deleted, [VERSION_SOFT_DELETED, VERSION_NOT_SOFT_DELETED])?;
+        self.changes.push(match is_permanent {
+            true => Change::tombstone(Key::Schema(subject.clone(), place.1)),
+            false => Change::version(subject, place.1, &Version { is_deleted: true, ..version.clone() }),
+        });
         self.require_unreferenced(&place, |_| true)?;
         if is_permanent && self.catalog.versions(subject).count() == 1 {
             self.remove_settings(subject);
@@ -41,18 +32,10 @@ impl Call<'_> {
         let (last, _) = self.catalog.versions(subject).next_back().ok_or_else(|| ApiError::no_subject(subject))?;
         self.require_writable(subject)?;
         let live = Vec::from_iter(self.catalog.live_versions(subject).map(|(number, _)| number));
-        let numbers = match (is_permanent, live.is_empty()) {
-            (false, true) => {
-                let message = format!("Subject '{subject}' was soft deleted. Set permanent=true to delete permanently");
-                return Err(ApiError::new(SUBJECT_SOFT_DELETED, message));
-            }
-            (true, false) => {
-                let message = format!("Subject '{subject}' was not deleted first before being permanently deleted");
-                return Err(ApiError::new(SUBJECT_NOT_SOFT_DELETED, message));
-            }
-            (false, false) => live,
-            (true, true) => self.catalog.versions(subject).map(|(number, _)| number).collect(),
-        };
+        let described = format!("Subject '{subject}'");
+        self.require_order(&described, live.is_empty(), [SUBJECT_SOFT_DELETED, SUBJECT_NOT_SOFT_DELETED])?;
+        let numbers =
+            if is_permanent { self.catalog.versions(subject).map(|(number, _)| number).collect() } else { live };
         for number in &numbers {
             self.require_unreferenced(&(subject.clone(), *number), |referrer| referrer != subject)?;
         }
@@ -66,6 +49,16 @@ impl Call<'_> {
             self.changes.push(Change::scoped(Key::DeleteSubject(subject.clone()), subject, value));
         }
         Ok(json!(numbers))
+    }
+
+    /// Rejects a second soft deletion with `codes[0]`, and a permanent deletion before a soft one with `codes[1]`.
+    fn require_order(&self, described: &str, is_deleted: bool, codes: [u32; 2]) -> Result<(), ApiError> {
+        let (code, why) = match (self.request.flag("permanent"), is_deleted) {
+            (false, true) => (codes[0], "was soft deleted. Set permanent=true to delete permanently"),
+            (true, false) => (codes[1], "was not deleted first before being permanently deleted"),
+            (false, false) | (true, true) => return Ok(()),
+        };
+        Err(ApiError::new(code, format!("{described} {why}")))
     }
 
     /// A deleted schema can still be read by its id, so its references must not be deleted permanently.

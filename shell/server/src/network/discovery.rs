@@ -188,27 +188,23 @@ pub fn refuse_joining_from_zookeeper(config: &Config, own: &[SocketAddr]) -> Res
         // A cluster that has moved its metadata from ZooKeeper is still found through it.
         defaults.ok()?.iter().all(|it| it.name != METADATA_HOME).then(|| node.clone())
     };
-    match in_parallel(nodes, 2 * TIMEOUT, has_only_quorum).pop() {
-        Some(node) => Err(format!(
+    if let Some(node) = in_parallel(nodes, 2 * TIMEOUT, has_only_quorum).pop() {
+        return Err(format!(
             "cannot join {node}: its cluster has its metadata in a quorum, but this node has zookeeper.connect. Remove that setting"
-        )),
-        None => {
-            if config.must_join {
-                tracing::warn!("--join has no effect, because this broker finds its cluster through zookeeper.connect");
-            }
-            Ok(())
-        }
+        ));
     }
+    if config.must_join {
+        tracing::warn!("--join has no effect, because this broker finds its cluster through zookeeper.connect");
+    }
+    Ok(())
 }
 
 /// Compose starts ZooKeeper and the broker together. If no server listens in time, the start reports it.
 pub fn wait_for_zookeeper(servers: &str) {
+    let accepts = |address: SocketAddr| TcpStream::connect_timeout(&address, Duration::from_secs(1)).is_ok();
     let is_listening = |server: &str| {
         let addresses = server.to_socket_addrs().or_else(|_| (server, 2181).to_socket_addrs());
-        addresses
-            .into_iter()
-            .flatten()
-            .any(|address| TcpStream::connect_timeout(&address, Duration::from_secs(1)).is_ok())
+        addresses.into_iter().flatten().any(accepts)
     };
     tracing::info!("waiting for ZooKeeper at {servers}");
     let deadline = Instant::now() + WAIT_MAX;

@@ -17,7 +17,7 @@
 
 use crate::config::{Address, Config, ListenerAccess};
 use crate::runtime::executor;
-use crate::security::tls::{Established, Failure, Handshakes, Session};
+use crate::security::tls::{Failure, Handshakes, Session};
 use broker::types::is_loopback;
 use broker::{ConnId, MemberRequest};
 use bytes::Bytes;
@@ -116,10 +116,7 @@ async fn accept(listener: tokio::net::TcpListener, access: ListenerAccess, conta
                 Some(server) => handshakes.accept_tls(id, server, &stream, access.is_ajar).await.ok()?,
                 None => None,
             };
-            let (session, received) = match established {
-                Some(Established { session, early, .. }) => (Some(session), early),
-                None => (None, Vec::new()),
-            };
+            let (session, received) = established.map(|it| (Some(it.session), it.early)).unwrap_or_default();
             Connection { stream, session, received }.report(peer.ip().to_canonical(), &contacts).await
         }));
     }

@@ -34,13 +34,10 @@ pub async fn read_below(client: &Client, prefix: &str, roots: &[&str]) -> Result
     while !left.is_empty() {
         let paths = left.split_off(left.len().saturating_sub(AT_ONCE));
         // All requests are sent before the first response is awaited.
-        let requests: Vec<_> = paths
-            .iter()
-            .map(|path| {
-                let full = format!("{prefix}{path}");
-                (client.get_data(&full), client.get_children(&full))
-            })
-            .collect();
+        let requests = Vec::from_iter(paths.iter().map(|path| {
+            let full = format!("{prefix}{path}");
+            (client.get_data(&full), client.get_children(&full))
+        }));
         for (path, (data, children)) in paths.iter().zip(requests) {
             match (data.await, children.await) {
                 // The znode was never created, or has been deleted.

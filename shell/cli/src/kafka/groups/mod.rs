@@ -19,7 +19,7 @@ use terminal::output::write_out;
 use terminal::selectors::PartitionSelector;
 use terminal::session::Session;
 use terminal::table::printable;
-use vltava_client::{ADMIN, GroupDescription, GroupType, ListedGroup, TopicPartition};
+use vltava_client::{ADMIN, GroupDescription, GroupType, ListedGroup, Refused, TopicPartition};
 
 pub const TOOL: Tool = Tool {
     name: "kafka-groups",
@@ -197,13 +197,14 @@ async fn delete_offsets(session: &Session, name: &str, partitions: Vec<TopicPart
         // Kafka's exact text: scripts parse this output.
         _ => write_out("\nError: Encountered some partition-level error, see the follow-up details.\n")?,
     }
-    let mut rows = Vec::new();
-    for ((topic, partition), result) in &results {
-        let status = result.as_ref().map_or_else(|why| format!("Error: {why}"), |()| "Successful".to_owned());
-        rows.push(row([topic, partition, &status]));
-    }
+    let rows = results.iter().map(|((topic, partition), result)| row([topic, partition, &status(result)])).collect();
     write_out(format!("\n{}", columns(&[("TOPIC", Some(15)), ("PARTITION", Some(10)), ("STATUS", Some(15))], rows)))?;
     if failed == 0 { Ok(()) } else { Err(CliError::failed(format!("{failed} offsets were not deleted"))) }
+}
+
+/// The STATUS column of `--delete-offsets`.
+fn status(result: &Result<(), Refused>) -> String {
+    result.as_ref().map_or_else(|why| format!("Error: {why}"), |()| "Successful".to_owned())
 }
 
 /// How the table of `--describe --state` differs between Kafka's tools. The numbers are minimum widths.

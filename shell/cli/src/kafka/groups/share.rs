@@ -1,6 +1,6 @@
 //! `kafka-share-groups`: lists, describes and deletes share groups and their start offsets.
 
-use super::{SHARE, StateTable, connect, delete_group, only_group, or_dash, reset};
+use super::{SHARE, StateTable, connect, delete_group, only_group, or_dash, reset, status};
 use crate::commands::group::progress::assignment_text;
 use std::collections::BTreeSet;
 use terminal::error::CliError;
@@ -133,11 +133,7 @@ async fn delete_offsets(given: &Arguments, session: &Session, group: &str) -> Re
     let topics = given.all("topic").collect::<BTreeSet<_>>().into_iter().map(Text::from).collect();
     let doing = format!("deleting offsets of group `{group}`");
     let results = session.request(doing, session.client.delete_share_offsets(group, topics)).await?;
-    let mut rows = Vec::new();
-    for (topic, result) in &results {
-        let status = result.as_ref().map_or_else(|why| format!("Error: {why}"), |()| "Successful".to_owned());
-        rows.push(row([topic, &status]));
-    }
+    let rows = results.iter().map(|(topic, result)| row([topic, &status(result)])).collect();
     write_out(format!("\n{}", columns(&[("TOPIC", Some(15)), ("STATUS", Some(0))], rows)))?;
     match results.values().filter(|result| result.is_err()).count() {
         0 => Ok(()),
