@@ -270,6 +270,21 @@ impl Producers {
         Producers { producers: self.producers.clone(), open: self.open.clone(), ..Producers::default() }
     }
 
+    /// What this state still tells about the records below `offset`. Replaying the log from there gives this state again.
+    pub(crate) fn before(&self, offset: Offset) -> Producers {
+        let mut earlier = Producers::default();
+        for (id, now) in self.iter() {
+            let transaction_start = now.transaction_start.filter(|start| *start < offset);
+            let mut then = Producer { batches: LastBatches::None, transaction_start, ..*now };
+            now.batches.iter().filter(|kept| kept.last_offset < offset).for_each(|kept| then.batches.push(*kept));
+            // A known producer without batches must begin at sequence 0, so one that has lost them here stays unknown.
+            if then.batches.is_empty() == now.batches.is_empty() || transaction_start.is_some() {
+                earlier.load(id, then);
+            }
+        }
+        earlier
+    }
+
     /// The first offset of each open transaction, in ascending order.
     pub(crate) fn open(&self) -> impl Iterator<Item = (Offset, ProducerId)> {
         self.open.iter().map(|(first, id)| (*first, *id))

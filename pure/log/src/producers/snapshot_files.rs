@@ -10,6 +10,7 @@
 
 use crate::disk::if_exists;
 use crate::producers::{Producers, producer_snapshot};
+use crate::segment::PartitionDir;
 use crate::state::Frozen;
 use crate::{Disk, DiskError, DiskFile, Error, ErrorKind, Log, Open, names};
 use std::sync::Arc;
@@ -57,6 +58,29 @@ impl Staged {
 pub(crate) fn read(disk: &impl Disk, directory: &str, offset: Offset) -> Result<Option<Producers>, Error> {
     let path = names::path(directory, offset, names::SNAPSHOT);
     Ok(if_exists(disk.read_small(&path, producer_snapshot::BYTES_MAX))?.and_then(producer_snapshot::decode))
+}
+
+/// Replaces the lost snapshot of a log's first segment, without which a replay would forget the producers of the deleted
+/// segments. It derives them from the oldest later one among `snapshots` that is valid, or else from the `current` state.
+pub(crate) fn derive_first<D: Disk>(
+    dir: PartitionDir<'_, D>,
+    first: Offset,
+    snapshots: &[Offset],
+    current: &Producers,
+) -> Result<Producers, Error> {
+    if first == Offset::ZERO {
+        return Ok(Producers::default());
+    }
+    let mut later = snapshots.iter().filter(|offset| **offset > first);
+    let oldest = later.find_map(|offset| read(dir.disk, dir.path, *offset).transpose()).transpose()?;
+    let producers = oldest.as_ref().unwrap_or(current).before(first);
+    if !producers.is_empty() {
+        types::mark!("first-snapshot-derived");
+        let path = names::path(dir.path, first, names::SNAPSHOT);
+        let written = dir.disk.write_small(&path, &producer_snapshot::encode(&producers), true);
+        written.or_else(|error| if error.kind == ErrorKind::Full { Ok(()) } else { Err(error) })?;
+    }
+    Ok(producers)
 }
 
 impl<D: Disk> Log<D> {

@@ -16,20 +16,20 @@ use types::{Offset, ProducerId};
 const UNVERIFIED_PRODUCERS_MAX: usize = 4096;
 
 impl<D: Disk> Log<D> {
-    /// The newest valid producer snapshot at or below `below`, and its offset. Without one, returns an empty state at
-    /// the first segment's base offset.
+    /// The newest valid producer snapshot at or below `below`, and its offset. Without one, it derives that of
+    /// the first segment.
     pub(crate) fn newest_snapshot(&self, below: Offset) -> Result<(Producers, Offset), Error> {
-        let first = self.segments[0].base;
-        let names = if_exists(self.disk.list(&self.identity.folder))?.unwrap_or_default();
-        for name in names.iter().rev() {
-            let Some((offset, names::SNAPSHOT)) = names::parse(name) else { continue };
-            if (first..=below).contains(&offset)
-                && let Some(producers) = snapshot_files::read(&self.disk, &self.identity.folder, offset)?
-            {
-                return Ok((producers, offset));
+        let (dir, first) = (Self::partition_dir(&self.disk, &self.identity), self.segments[0].base);
+        let names = if_exists(self.disk.list(dir.path))?.unwrap_or_default();
+        let files = names.iter().filter_map(|name| names::parse(name));
+        let snapshots =
+            Vec::from_iter(files.filter(|(_, suffix)| *suffix == names::SNAPSHOT).map(|(offset, _)| offset));
+        for offset in snapshots.iter().rev().filter(|offset| (first..=below).contains(offset)) {
+            if let Some(producers) = snapshot_files::read(dir.disk, dir.path, *offset)? {
+                return Ok((producers, *offset));
             }
         }
-        Ok((Producers::default(), first))
+        Ok((snapshot_files::derive_first(dir, first, &snapshots, &self.producers)?, first))
     }
 
     /// Replays the batches from `from` on into the producer state and the transaction indexes. Without `verifies`, it verifies only

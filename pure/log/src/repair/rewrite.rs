@@ -5,6 +5,7 @@ use super::hole::Hole;
 use super::sizes::changed_sizes;
 use super::{Patch, Survey};
 use crate::discard::Permit;
+use crate::producers::{Producers, snapshot_files};
 use crate::recovery::audit::Audit;
 use crate::recovery::leftovers::{self, Contents};
 use crate::segment::{rewritten, txn_index};
@@ -136,10 +137,8 @@ impl<'a, D: Disk> Rewriter<'a, D> {
         }
         let (start, end) = (hole.bytes.start, hole.bytes.start + bytes);
         self.remove_indexes(hole.segment)?;
-        // The transaction index may be lost too, or was built from the damaged batch. Recovery rebuilds it from an earlier producer snapshot.
-        let later = self.contents.snapshots.iter().filter(|offset| **offset > hole.segment);
-        later.map(|offset| self.path(*offset, names::SNAPSHOT)).try_for_each(|path| disk.remove(&path))?;
-        disk.sync_folder(&self.recovery.identity.folder)?;
+        // The transaction index may be lost too, or was built from the damaged batch.
+        self.remove_snapshots_after(hole.segment)?;
         let file = disk.open(&self.path(hole.segment, names::LOG), Open::Create)?;
         let replaced = start..if hole.is_at_end { hole.bytes.end } else { end };
         let read = || {
@@ -160,6 +159,18 @@ impl<'a, D: Disk> Rewriter<'a, D> {
         disk.sync_folder(&self.recovery.identity.folder)?;
         (hole.bytes.start, hole.offsets.start, hole.neighbors.before, hole.lost_bytes) = (end, patch.to, 0, 0);
         Ok(read() != before)
+    }
+
+    /// Makes recovery replay the log from `base` or earlier, which rebuilds the transaction indexes.
+    fn remove_snapshots_after(&self, base: Offset) -> Result<(), Error> {
+        let (dir, snapshots) = (self.recovery.partition_dir(), &self.contents.snapshots);
+        let first = self.contents.segments.first().map_or(base, |first| base.min(*first));
+        if snapshots.last() > Some(&base) && snapshot_files::read(dir.disk, dir.path, first)?.is_none() {
+            snapshot_files::derive_first(dir, first, snapshots, &Producers::default())?;
+        }
+        let later = snapshots.iter().filter(|offset| **offset > base);
+        later.map(|offset| self.path(*offset, names::SNAPSHOT)).try_for_each(|path| dir.disk.remove(&path))?;
+        Ok(dir.disk.sync_folder(dir.path)?)
     }
 
     fn remove_indexes(&self, base: Offset) -> Result<(), Error> {

@@ -850,3 +850,20 @@ fn an_upload_refuses_a_wrong_base_offset_in_any_of_its_batches() {
         }
     }
 }
+
+#[test]
+fn a_repair_derives_a_lost_first_snapshot_before_it_removes_the_later_ones() {
+    let writer = with_deleted_producers();
+    let first = format!("t-0/{:020}", writer.log.local_start_offset().0);
+    let (disk, checkpoint) = (disk_with(&files(&writer.disk)), Checkpoint::of(&writer.log, false));
+    let checkpoint = Checkpoint { evidence: Evidence { is_only_replica: false, ..checkpoint.evidence }, ..checkpoint };
+    disk.rot(&format!("{first}.snapshot"), 20, 1);
+    disk.rot(&format!("{first}.log"), VALUE as u64, 1);
+    let step = |action| step_with((&checkpoint, Trust::Killed), &disk, writer.epoch, action);
+    let survey = step(Action::Survey);
+    let wanted = survey.hole_after(Offset::ZERO).unwrap();
+    let patch = survey.accept(&wanted, &salvage(&writer, &wanted)).unwrap();
+    step(Action::Finish(step(Action::Patch(survey, patch)), log::repair::Ending::Repaired));
+    let (log, _) = checkpoint.recover(&disk, config(), Trust::Killed).unwrap();
+    assert_eq!(producers(&log), producers(&writer.log));
+}

@@ -573,6 +573,47 @@ fn recovery_replaces_the_producer_snapshots_that_a_repair_has_removed() {
     assert_eq!(Files::from_iter(files(&disk).extract_if(.., is_snapshot)), removed);
 }
 
+/// All batches of the producers 8 and 9 are in deleted segments, and the transaction of 9 is still open.
+fn with_deleted_producers() -> Writer {
+    let mut writer = Writer::new(1);
+    writer.produce(8, false);
+    writer.produce(9, true);
+    writer.rounds(6);
+    writer.log.discard(NOW, Span::Before(writer.log.first_segment_end()), Reason::DeleteRecords).unwrap();
+    writer.tick();
+    writer.sync();
+    assert!(writer.log.local_start_offset() > Offset(1));
+    writer
+}
+
+fn producers(log: &Log<MemoryDisk>) -> Vec<(ProducerId, log::Producer)> {
+    log.producers().map(|(id, producer)| (id, producer.clone())).collect()
+}
+
+#[test]
+fn recovery_derives_a_lost_first_snapshot_from_one_above_the_recovery_point() {
+    let writer = with_deleted_producers();
+    let (disk, first) = (disk_with(&files(&writer.disk)), writer.log.local_start_offset());
+    disk.rot(&format!("t-0/{:020}.snapshot", first.0), 20, 1);
+    let checkpoint = Checkpoint { recovery_point: first, ..Checkpoint::of(&writer.log, false) };
+    let (log, _) = checkpoint.recover(&disk, config(), Trust::PowerLost).unwrap();
+    assert_eq!(producers(&log), producers(&writer.log));
+}
+
+#[test]
+fn a_truncation_derives_a_lost_first_snapshot_from_the_current_state() {
+    let truncated = |is_damaged: bool| {
+        let Writer { disk, mut log, .. } = with_deleted_producers();
+        let first = log.local_start_offset();
+        disk.rot(&format!("t-0/{:020}.snapshot", first.0), 20, is_damaged.into());
+        log.discard(NOW, Span::From(first.plus(7)), Reason::Move).unwrap();
+        let (restarted, _) = Checkpoint::of(&log, false).recover(&disk, config(), Trust::Killed).unwrap();
+        assert_eq!(producers(&restarted), producers(&log));
+        Vec::from_iter(log.producers().map(|(id, it)| (id, it.epoch, it.last_sequence(), it.transaction_start)))
+    };
+    assert_eq!(truncated(true), truncated(false));
+}
+
 #[test]
 fn a_tiered_segment_counts_as_synced_only_with_the_snapshot_that_follows_it() {
     let (mut writer, mut config) = (Writer::new(1), config());
