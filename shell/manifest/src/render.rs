@@ -1,25 +1,25 @@
 //! Writes a manifest as YAML that `parse` reads back unchanged, and in which other YAML tools see each name as text.
 
-use crate::model::{ENTITY_TYPES, Manifest, SchemaVersion, Secret, Settings};
+use crate::model::{ENTITY_TYPES, Entity, Limits, Manifest, SchemaVersion, Secret, Settings, Subject, Topic, User};
 use crate::selection::Section;
 use crate::{settings, units};
 use metadata::config::ResourceKind;
 use operations::acl::{CLUSTER, host_or_range};
 use std::collections::BTreeMap;
 use std::fmt::Display;
-use vltava_client::{Acl, AclOperation, AclPattern, AclResource};
+use vltava_client::{Acl, AclOperation, AclPattern, AclResource, Text};
 
 pub fn render(manifest: &Manifest) -> String {
     let mut lines = Vec::new();
     for section in &manifest.sections {
         let (body, empty) = match section {
             Section::Defaults => (config(ResourceKind::Broker, &manifest.defaults), "{}"),
-            Section::Topics => (topics(manifest), "{}"),
+            Section::Topics => (blocks(&manifest.topics, topic), "{}"),
             Section::Config => continue,
-            Section::Users => (users(manifest), "{}"),
+            Section::Users => (blocks(&manifest.users, user), "{}"),
             Section::Acls => (acls(manifest), "[]"),
-            Section::Quotas => (quotas(manifest), "[]"),
-            Section::Schemas => (schemas(manifest), "{}"),
+            Section::Quotas => (manifest.quotas.iter().map(quota).flat_map(item).collect(), "[]"),
+            Section::Schemas => (blocks(&manifest.schemas, subject), "{}"),
         };
         lines.extend(block(section.name(), body, empty));
     }
@@ -39,30 +39,22 @@ fn config(kind: ResourceKind, values: &Settings) -> Vec<String> {
     values.iter().map(|(name, value)| line(name, value)).collect()
 }
 
-fn topics(manifest: &Manifest) -> Vec<String> {
-    let mut lines = Vec::new();
-    for (name, topic) in &manifest.topics {
-        let mut body = Vec::from_iter(field("partitions", topic.partitions));
-        body.extend(field("replication_factor", topic.replication_factor));
-        body.extend(optional_block("config", config(ResourceKind::Topic, &topic.config)));
-        lines.extend(block(name, body, "{}"));
-    }
-    lines
+fn topic(topic: &Topic) -> Vec<String> {
+    let mut body = Vec::from_iter(field("partitions", topic.partitions));
+    body.extend(field("replication_factor", topic.replication_factor));
+    body.extend(optional_block("config", config(ResourceKind::Topic, &topic.config)));
+    body
 }
 
-fn users(manifest: &Manifest) -> Vec<String> {
-    let mut lines = Vec::new();
-    for (name, user) in &manifest.users {
-        let password = match &user.password {
-            Secret::Variable(name) => format!("password: {{env: {}}}", scalar(name)),
-            Secret::File(path) => format!("password: {{file: {}}}", scalar(&path.to_string_lossy())),
-        };
-        let mechanisms = Vec::from_iter(user.mechanisms.iter().map(|it| scalar(it))).join(", ");
-        let mut body = vec![password, format!("mechanisms: [{mechanisms}]")];
-        body.extend(field("iterations", user.iterations));
-        lines.extend(block(name, body, "{}"));
-    }
-    lines
+fn user(user: &User) -> Vec<String> {
+    let password = match &user.password {
+        Secret::Variable(name) => format!("password: {{env: {}}}", scalar(name)),
+        Secret::File(path) => format!("password: {{file: {}}}", scalar(&path.to_string_lossy())),
+    };
+    let mechanisms = Vec::from_iter(user.mechanisms.iter().map(|it| scalar(it))).join(", ");
+    let mut body = vec![password, format!("mechanisms: [{mechanisms}]")];
+    body.extend(field("iterations", user.iterations));
+    body
 }
 
 fn acls(manifest: &Manifest) -> Vec<String> {
@@ -90,29 +82,19 @@ fn acls(manifest: &Manifest) -> Vec<String> {
     lines
 }
 
-fn quotas(manifest: &Manifest) -> Vec<String> {
-    let mut lines = Vec::new();
-    for (entity, limits) in &manifest.quotas {
-        let name =
-            |kind: &str| Some(entity.get(kind)?.as_deref().map_or_else(|| scalar("*"), |it| exact_if(it == "*", it)));
-        let mut body = Vec::from_iter(ENTITY_TYPES.iter().filter_map(|(key, kind)| field(key, name(kind))));
-        body.extend(
-            limits.iter().map(|(key, value)| format!("{}: {}", scalar(key), units::show(key, &value.to_string()))),
-        );
-        lines.extend(item(body));
-    }
-    lines
+fn quota((entity, limits): (&Entity, &Limits)) -> Vec<String> {
+    let name =
+        |kind: &str| Some(entity.get(kind)?.as_deref().map_or_else(|| scalar("*"), |it| exact_if(it == "*", it)));
+    let mut body = Vec::from_iter(ENTITY_TYPES.iter().filter_map(|(key, kind)| field(key, name(kind))));
+    body.extend(limits.iter().map(|(key, value)| format!("{}: {}", scalar(key), units::show(key, &value.to_string()))));
+    body
 }
 
-fn schemas(manifest: &Manifest) -> Vec<String> {
-    let mut lines = Vec::new();
-    for (name, subject) in &manifest.schemas {
-        let mut body = Vec::from_iter(field("compatibility", subject.compatibility.as_ref()));
-        body.extend(field("mode", subject.mode.as_ref()));
-        body.extend(optional_block("versions", subject.versions.iter().map(version).flat_map(item).collect()));
-        lines.extend(block(name, body, "{}"));
-    }
-    lines
+fn subject(subject: &Subject) -> Vec<String> {
+    let mut body = Vec::from_iter(field("compatibility", subject.compatibility.as_ref()));
+    body.extend(field("mode", subject.mode.as_ref()));
+    body.extend(optional_block("versions", subject.versions.iter().map(version).flat_map(item).collect()));
+    body
 }
 
 fn version(SchemaVersion { definition, pinned }: &SchemaVersion) -> Vec<String> {
@@ -136,6 +118,10 @@ fn version(SchemaVersion { definition, pinned }: &SchemaVersion) -> Vec<String> 
 
 fn field(key: &str, value: Option<impl Display>) -> Option<String> {
     value.map(|value| format!("{key}: {value}"))
+}
+
+fn blocks<T>(entries: &BTreeMap<Text, T>, body: fn(&T) -> Vec<String>) -> Vec<String> {
+    entries.iter().flat_map(|(name, entry)| block(name, body(entry), "{}")).collect()
 }
 
 fn block(key: &str, body: Vec<String>, empty: &str) -> Vec<String> {

@@ -166,6 +166,20 @@ impl ClusterSnapshot {
     }
 }
 
+/// Groups the topics' partitions by their `nodes`, such as the leader or the replicas, for one request to each node.
+pub fn partitions_by_node<'a>(
+    topics: impl IntoIterator<Item = &'a Topic>,
+    nodes: fn(&Partition) -> &[NodeId],
+) -> BTreeMap<NodeId, Vec<TopicPartition>> {
+    let mut grouped: BTreeMap<NodeId, Vec<TopicPartition>> = BTreeMap::new();
+    for (topic, partition) in topics.into_iter().flat_map(|it| std::iter::repeat(&it.name).zip(&it.partitions)) {
+        for node in nodes(partition) {
+            grouped.entry(*node).or_default().push((topic.clone(), partition.index));
+        }
+    }
+    grouped
+}
+
 /// `None` if the broker is too old to report the size of a directory.
 fn disks_of(directories: &[LogDir], cordons: &[(String, bool)]) -> Option<Load> {
     let directories = directories.iter().map(|it| {

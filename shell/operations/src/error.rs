@@ -43,6 +43,11 @@ impl OperationError {
         OperationError { kind: Kind::Unknown, message: printable(&message.into()) }
     }
 
+    /// Rewrites the message and keeps the kind.
+    pub fn map_message(self, rewrite: impl FnOnce(&str) -> String) -> OperationError {
+        OperationError { message: rewrite(&self.message), ..self }
+    }
+
     pub fn exit_code(&self) -> ExitCode {
         ExitCode::from(match self.kind {
             Kind::Failed | Kind::Denied => 1,
@@ -89,7 +94,7 @@ impl OperationError {
             // The messages of the other errors already say what to do.
             _ => OperationError::failed(format!("{doing}: {error}")),
         };
-        OperationError { message: printable(&problem.message), ..problem }
+        problem.map_message(printable)
     }
 }
 

@@ -167,6 +167,12 @@ fn select(overview: &Overview, test: impl Fn(&Text, &Partition) -> bool) -> Vec<
     partitions.filter(|(topic, it)| test(topic, it)).map(|(topic, it)| (topic.clone(), it.index)).collect()
 }
 
+/// The voters, then the observers, each with its role: `leader`, `voter` or `observer`.
+pub fn roles(quorum: &Quorum) -> impl Iterator<Item = (&'static str, &QuorumReplica)> {
+    let all = quorum.voters.iter().map(|it| ("voter", it)).chain(quorum.observers.iter().map(|it| ("observer", it)));
+    all.map(move |(role, it)| (if Some(it.node) == quorum.leader { "leader" } else { role }, it))
+}
+
 /// The leader's clock when it described the quorum, which it reports as its own last fetch.
 pub fn leader_time(quorum: &Quorum) -> Option<Timestamp> {
     quorum.voters.iter().find(|voter| Some(voter.node) == quorum.leader)?.last_fetch

@@ -158,9 +158,7 @@ impl Apply {
         plan: &Plan,
         (manifest, options): (&Manifest, &Options),
     ) -> Result<(), CliError> {
-        let with = |outcome: &'static str| {
-            move |error: CliError| CliError { message: format!("{}; {outcome}", error.message), ..error }
-        };
+        let with = |outcome: &'static str| move |error: CliError| error.map_message(|why| format!("{why}; {outcome}"));
         cluster.validate(plan).await.map_err(with("nothing was changed"))?;
         if self.mode.dry_run || plan.is_empty() {
             return Ok(());

@@ -128,25 +128,20 @@ async fn registered_controllers(access: &Access, voters: Vec<Address>) -> Result
 }
 
 async fn contact(id: NodeId, member: &Member, access: &Access) -> Contact {
-    let nothing = || Ok(BTreeSet::new());
+    let failed = |why: &str| -> Contact { (Err(why.to_owned()), Ok(BTreeSet::new())) };
     let (mut config, address) = match (&member.broker_address, &member.controller_address, member.broker) {
         (Some(address), _, _) => (access.brokers.clone(), address),
         (None, Some(address), _) => (access.controllers.clone(), address),
-        (None, None, Some(_)) => return (Err("the broker is fenced".to_owned()), nothing()),
+        (None, None, Some(_)) => return failed("the broker is fenced"),
         (None, None, None) => {
-            return (
-                Err("it replicates the metadata log, but no registration with its address was found".to_owned()),
-                nothing(),
-            );
+            return failed("it replicates the metadata log, but no registration with its address was found");
         }
     };
     config.options.bootstrap = vec![address.clone()];
     let (client, versions) = match Client::direct(config).await {
         Ok(connected) => connected,
-        Err(Error::Unreachable { problems }) => {
-            return (Err(format!("cannot connect to {}", problems.join("; "))), nothing());
-        }
-        Err(error) => return (Err(format!("cannot connect to {}:{}: {error}", address.0, address.1)), nothing()),
+        Err(Error::Unreachable { problems }) => return failed(&format!("cannot connect to {}", problems.join("; "))),
+        Err(error) => return failed(&format!("cannot connect to {}:{}: {error}", address.0, address.1)),
     };
     // A node rejects the request for another id, which also reveals an address that leads to the wrong node.
     let configs = client.configs(Resource::broker(id));

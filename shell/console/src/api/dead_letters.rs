@@ -53,10 +53,7 @@ pub async fn redrive(call: &Call) -> Outcome {
         Box::pin(async move {
             let summary = redrive::run(&call, &Queue::open(&call, &group).await?, limit, true).await;
             let sent = format!("sent back {}", count(summary.records(), "dead letter"));
-            summary.result(true).map_err(|error| operations::error::OperationError {
-                message: format!("{sent}; {}", error.message),
-                ..error
-            })?;
+            summary.result(true).map_err(|error| error.map_message(|why| format!("{sent}; {why}")))?;
             Ok(sent)
         })
     })?;

@@ -4,6 +4,7 @@
 use crate::call::Call;
 use crate::error::{ApiError, Doing};
 use crate::sessions::Denial;
+use operations::cluster_snapshot::partitions_by_node;
 use operations::error::is_denial;
 use operations::health::{Moves, may_be_moving};
 use operations::session::all;
@@ -62,14 +63,7 @@ pub async fn optional_offsets<'a>(
     topics: impl IntoIterator<Item = &'a Topic>,
     at: OffsetAt,
 ) -> BTreeMap<TopicPartition, Option<i64>> {
-    let mut by_leader: BTreeMap<NodeId, Vec<TopicPartition>> = BTreeMap::new();
-    for topic in topics {
-        for partition in &topic.partitions {
-            if let Some(leader) = partition.leader {
-                by_leader.entry(leader).or_default().push((topic.name.clone(), partition.index));
-            }
-        }
-    }
+    let by_leader = partitions_by_node(topics, |partition| partition.leader.as_slice());
     let requests = by_leader.into_iter().map(|(leader, topic_partitions)| {
         call.with_short_timeout(call.client().offsets_on(leader, topic_partitions, at))
     });

@@ -13,7 +13,7 @@ use operations::session::all;
 use operations::upgrade::{Status, is_vltava};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
-use vltava_client::{Broker, ClusterDescription, LogDir, NodeId, Overview, Quorum, QuorumReplica, Topic};
+use vltava_client::{Broker, ClusterDescription, LogDir, NodeId, Overview, Quorum, Topic};
 
 /// The picture of replicas shows this many topics, and of each this many partitions.
 const PLACED_TOPICS_MAX: usize = 8;
@@ -146,15 +146,9 @@ fn broker(id: NodeId, node: &Node<'_>, dirs: Option<&Vec<LogDir>>, conditions: &
 }
 
 fn quorum_json(quorum: &Quorum) -> Value {
-    let node = |role: &str, replica: &QuorumReplica| {
-        let role = if Some(replica.node) == quorum.leader { "leader" } else { role };
+    let nodes = operations::health::roles(quorum).map(|(role, replica)| {
         json!({ "id": replica.node.0, "role": role, "lag": quorum.lag(replica), "silent": operations::health::is_silent(quorum, replica) })
-    };
-    let nodes = quorum
-        .voters
-        .iter()
-        .map(|voter| node("voter", voter))
-        .chain(quorum.observers.iter().map(|observer| node("observer", observer)));
+    });
     json!({ "epoch": quorum.epoch.0, "high_watermark": quorum.high_watermark.0, "nodes": nodes.collect::<Value>() })
 }
 

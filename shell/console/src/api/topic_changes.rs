@@ -62,8 +62,7 @@ pub async fn configure(call: &Call) -> Outcome {
 
 pub async fn add_partitions(call: &Call) -> Outcome {
     let (name, total) = (call.params.text("topic")?, call.params.integer("partitions", 1..=i32::MAX.into())?);
-    call.params.confirm(name)?;
-    check_not_internal(call, name).await?;
+    check_destructive(call, name).await?;
     call.client().create_partitions(name, total, false).await.doing(format!("adding partitions to topic `{name}`"))?;
     Ok(Reply::Json(json!({ "topic": name })))
 }
@@ -71,8 +70,7 @@ pub async fn add_partitions(call: &Call) -> Outcome {
 /// The offsets are fixed first, so that a retry deletes no later record.
 pub async fn empty(call: &Call) -> Outcome {
     let name = call.params.text("topic")?;
-    call.params.confirm(name)?;
-    check_not_internal(call, name).await?;
+    check_destructive(call, name).await?;
     let (topic, doing) = (lookup::topic(call, name).await?, format!("emptying topic `{name}`"));
     let ends = call.client().list_offsets(lookup::partitions(&topic), OffsetAt::Latest).await.doing(&doing)?;
     let results = call.client().delete_records(ends).await.doing(&doing)?;
@@ -84,14 +82,15 @@ pub async fn empty(call: &Call) -> Outcome {
 
 pub async fn delete(call: &Call) -> Outcome {
     let name = call.params.text("topic")?;
-    call.params.confirm(name)?;
-    check_not_internal(call, name).await?;
+    check_destructive(call, name).await?;
     call.client().delete_topic(name).await.doing(format!("deleting topic `{name}`"))?;
     Ok(Reply::Json(json!({ "topic": name })))
 }
 
-/// Brokers allow these changes. Coordinators are chosen by the partition count, so adding partitions also loses their state.
-async fn check_not_internal(call: &Call, name: &str) -> Result<(), ApiError> {
+/// Requires confirmation, and refuses an internal topic although brokers allow these changes. Coordinators are chosen by the
+/// partition count, so adding partitions also loses their state.
+async fn check_destructive(call: &Call, name: &str) -> Result<(), ApiError> {
+    call.params.confirm(name)?;
     if lookup::topic(call, name).await?.is_internal {
         return Err(ApiError::conflict(format!(
             "topic `{name}` is internal: deleting it or adding partitions would lose the state of groups or transactions"

@@ -131,19 +131,22 @@ impl Printer<'_> {
 
     /// Returns how many records were printed, and why the next one could not be decoded.
     async fn print(&mut self, records: &[ShareRecord]) -> std::io::Result<(usize, Result<(), CliError>)> {
-        let Some(decoder) = &mut self.decoder else {
-            return write_through(&self.format(records)).map(|()| (records.len(), Ok(())));
-        };
-        let mut out = Vec::new();
+        let (mut out, is_json) = (Vec::new(), self.session.connection.json);
         for (printed, record) in records.iter().enumerate() {
             let (partition, count) = (&record.partition, record.delivery_count);
-            match decoder.decode(partition, record).await {
-                Ok(Some(readable)) if self.session.connection.json => {
-                    readable.json_line(partition, Some(count), &mut out)
+            match &mut self.decoder {
+                Some(decoder) => match decoder.decode(partition, record).await {
+                    Ok(Some(readable)) if is_json => readable.json_line(partition, Some(count), &mut out),
+                    Ok(Some(readable)) => self.template.print_delivery(partition, &readable.record, count, &mut out),
+                    Ok(None) => unreachable!("--field conflicts with --share-group"),
+                    Err(problem) => return write_through(&out).map(|()| (printed, Err(problem))),
+                },
+                None if is_json => {
+                    let mut line = record_json::json(partition, record);
+                    line["delivery_count"] = count.into();
+                    out.extend(format!("{line}\n").bytes());
                 }
-                Ok(Some(readable)) => self.template.print_delivery(partition, &readable.record, count, &mut out),
-                Ok(None) => unreachable!("--field conflicts with --share-group"),
-                Err(problem) => return write_through(&out).map(|()| (printed, Err(problem))),
+                None => self.template.print_delivery(partition, record, count, &mut out),
             }
             if out.len() >= OUT_BYTES {
                 write_through(&out)?;
@@ -151,20 +154,6 @@ impl Printer<'_> {
             }
         }
         write_through(&out).map(|()| (records.len(), Ok(())))
-    }
-
-    fn format(&self, records: &[ShareRecord]) -> Vec<u8> {
-        let mut out = Vec::new();
-        for record in records {
-            if self.session.connection.json {
-                let mut line = record_json::json(&record.partition, record);
-                line["delivery_count"] = record.delivery_count.into();
-                out.extend(format!("{line}\n").bytes());
-            } else {
-                self.template.print_delivery(&record.partition, record, record.delivery_count, &mut out);
-            }
-        }
-        out
     }
 
     fn acknowledge(&mut self, records: &[ShareRecord]) -> Result<(), Error> {

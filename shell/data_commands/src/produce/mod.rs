@@ -220,7 +220,7 @@ impl Produce {
             // The report counts the lost records as sent, so resuming from it would skip them.
             let Err(failure) = sent else { return Err(lost) };
             let problem = failure.problem(doing, sender.report.next_line);
-            return Err(CliError { message: format!("{}\n{}", problem.message, lost.message), ..problem });
+            return Err(problem.map_message(|why| format!("{why}\n{}", lost.message)));
         }
         let report = sender.report;
         match sent {
@@ -238,9 +238,8 @@ impl Produce {
                     ""
                 };
                 let problem = failure.problem(doing, report.next_line);
-                let message =
-                    format!("{}{caveat}\n{}", problem.message, self.resume_hint(&report, input.source, is_ambiguous));
-                return Err(CliError { message, ..problem });
+                let hint = self.resume_hint(&report, input.source, is_ambiguous);
+                return Err(problem.map_message(|why| format!("{why}{caveat}\n{hint}")));
             }
         }
         if self.quiet {

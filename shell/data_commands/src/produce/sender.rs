@@ -248,10 +248,7 @@ impl Failure {
 
     /// The error to show to the user.
     pub fn problem(self, doing: impl FnOnce(Error) -> CliError, next_line: u64) -> CliError {
-        let at = |number: u64, problem: CliError| CliError {
-            message: format!("line {number}: {}", problem.message),
-            ..problem
-        };
+        let at = |number: u64, problem: CliError| problem.map_message(|why| format!("line {number}: {why}"));
         match self {
             Failure::Line { number, problem } => at(number, problem),
             Failure::Read(error) if error.kind() == std::io::ErrorKind::InvalidData => {

@@ -299,7 +299,7 @@ impl Tally<'_> {
             retry_advice(frontend),
             location(&entry.spot, offset),
         );
-        OperationError { message: format!("{}; {}", error.message, printable(&hint)), ..error }
+        error.map_message(|why| format!("{why}; {}", printable(&hint)))
     }
 
     fn add(&mut self, destination: Option<Text>) {

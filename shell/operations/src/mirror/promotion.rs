@@ -94,9 +94,8 @@ async fn await_promoted(
             Err(error) if error.kind == Kind::Missing => return Err(error),
             Err(_) if reported_at.elapsed() < QUERY_TIMEOUT => {}
             Err(error) => {
-                let message =
-                    format!("{}; the promotion continues: run the command again to wait for it", error.message);
-                return Err(OperationError { message, ..error });
+                let hint = "the promotion continues: run the command again to wait for it";
+                return Err(error.map_message(|why| format!("{why}; {hint}")));
             }
         }
         tokio::time::sleep((started.elapsed() * 4).clamp(POLL_INTERVAL, POLL_INTERVAL * 5)).await;

@@ -102,10 +102,7 @@ pub async fn set_rates(
 }
 
 pub(crate) fn not_set(error: OperationError) -> OperationError {
-    OperationError {
-        message: format!("failed to set the throttle, so no move was started: {}", error.message),
-        ..error
-    }
+    error.map_message(|why| format!("failed to set the throttle, so no move was started: {why}"))
 }
 
 /// Removes the throttles of reassignments, as far as it can, and keeps the operator's. Returns the distinct errors.

@@ -10,7 +10,7 @@ use terminal::error::CliError;
 use terminal::output::{name, some};
 use terminal::session::Session;
 use terminal::table::Table;
-use vltava_client::{Error, NodeId, Quorum, QuorumReplica, Timestamp, TopicPartition};
+use vltava_client::{Error, NodeId, Quorum, Timestamp, TopicPartition};
 
 /// Show brokers, the metadata quorum and partition health.
 #[derive(Debug, Args)]
@@ -134,15 +134,12 @@ fn voters(quorum: &Quorum) -> Table {
     let mut table = Table::new(columns);
     // Use the leader's clock, which the other replicas' timestamps come from.
     let now = operations::health::leader_time(quorum);
-    let mut add = |role: &str, known: &QuorumReplica| {
-        let role = if Some(known.node) == quorum.leader { "leader" } else { role };
+    for (role, known) in operations::health::roles(quorum) {
         let directory = (!known.directory.is_zero()).then(|| known.directory.to_string());
         let (end, caught_up) = (known.end.map(|end| end.0), known.last_caught_up.map(|at| at.0));
         let (lag, ago) = (quorum.lag(known), ago(known.last_caught_up, now));
         table.row(json!([known.node.0, role, lag, ago, directory, end, caught_up]));
-    };
-    quorum.voters.iter().for_each(|known| add("voter", known));
-    quorum.observers.iter().for_each(|known| add("observer", known));
+    }
     table
 }
 

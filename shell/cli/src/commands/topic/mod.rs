@@ -9,6 +9,7 @@ mod replication_factor;
 
 use super::config::alter_settings;
 use clap::Args;
+use operations::cluster_snapshot::partitions_by_node;
 use serde_json::json;
 use std::collections::BTreeMap;
 use terminal::error::CliError;
@@ -190,12 +191,7 @@ impl List {
 
 /// The offsets from the partition leaders that respond in time.
 pub async fn known_offsets(session: &Session, topic: &Known, at: OffsetAt) -> BTreeMap<TopicPartition, Option<Offset>> {
-    let mut led: BTreeMap<NodeId, Vec<TopicPartition>> = BTreeMap::new();
-    for known in &topic.partitions {
-        if let Some(leader) = known.leader {
-            led.entry(leader).or_default().push(topic_partition(topic, known));
-        }
-    }
+    let led = partitions_by_node([topic], |partition| partition.leader.as_slice());
     let requests =
         led.into_values().map(|partitions| session.with_short_timeout(session.client.list_offsets(partitions, at)));
     all(requests).await.into_iter().flatten().flatten().collect()

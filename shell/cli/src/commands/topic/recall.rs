@@ -1,7 +1,8 @@
 //! `vltava topic recall`: disables tiering, and waits until every replica has all records on its disk again.
 
 use clap::Args;
-use std::collections::{BTreeMap, BTreeSet};
+use operations::cluster_snapshot::partitions_by_node;
+use std::collections::BTreeSet;
 use std::time::Duration;
 use terminal::error::CliError;
 use terminal::output::grouped;
@@ -80,15 +81,7 @@ impl Recall {
 }
 
 async fn wait_until_local(session: &Session, topics: &[Topic]) -> Result<(), CliError> {
-    let mut hosted: BTreeMap<NodeId, Vec<TopicPartition>> = BTreeMap::new();
-    for (topic, partition) in
-        topics.iter().flat_map(|topic| topic.partitions.iter().map(move |partition| (topic, partition)))
-    {
-        partition
-            .replicas
-            .iter()
-            .for_each(|node| hosted.entry(*node).or_default().push((topic.name.clone(), partition.index)));
-    }
+    let hosted = partitions_by_node(topics, |partition| partition.replicas.as_slice());
     for (node, partitions) in &hosted {
         for poll in 0.. {
             match remaining(session, *node, partitions).await? {
