@@ -228,7 +228,8 @@ impl<'a, F: DiskFile> Walk<'a, F> {
     /// It recognizes only the headers whose record count fits their offsets.
     pub fn claimed(&mut self, bytes: Range<u32>) -> Claimed {
         let (mut claimed, mut covered_to) = (Claimed::default(), bytes.start as usize);
-        let mut next_header = covered_to;
+        // Record bytes can pass for an illegible header, so such guesses must not displace the other checksums.
+        let (mut next_header, mut guesses) = (covered_to, VecDeque::new());
         for position in bytes.clone() {
             let Some(header) = self.damaged_header_at(position) else { break };
             let has_count = header.record_count > 0 && !header.lacks_records();
@@ -237,10 +238,12 @@ impl<'a, F: DiskFile> Walk<'a, F> {
                 && (HEADER_BYTES..=(bytes.end - position) as usize).contains(&header.size_bytes());
             let fields = [header.magic == 2, has_count, fits, (Offset::ZERO..self.limit).contains(&header.base_offset)];
             let has_one_wrong_field = fields.into_iter().filter(|is_plausible| !is_plausible).count() == 1;
-            if is_legible || has_one_wrong_field || [covered_to, next_header].contains(&(position as usize)) {
-                types::mark!("illegible-header-behind-another", !is_legible && position as usize != covered_to);
-                claimed.crcs.drain(..claimed.crcs.len().saturating_sub(CRCS_MAX - 1));
-                claimed.crcs.push_back(header.crc);
+            let is_guess = !is_legible && position as usize != covered_to;
+            if !is_guess || has_one_wrong_field || position as usize == next_header {
+                types::mark!("illegible-header-behind-another", is_guess);
+                let crcs = if is_guess { &mut guesses } else { &mut claimed.crcs };
+                crcs.drain(..crcs.len().saturating_sub(CRCS_MAX - 1));
+                crcs.push_back(header.crc);
                 next_header = if fits { position as usize + header.size_bytes() } else { next_header };
             }
             if !is_legible {
@@ -250,6 +253,7 @@ impl<'a, F: DiskFile> Walk<'a, F> {
             claimed.records += i64::from(header.record_count);
             (claimed.last, covered_to) = (Some(Found { position, header }), position as usize + header.size_bytes());
         }
+        claimed.crcs.extend(guesses);
         claimed.illegible_bytes += self.illegible_bytes(claimed.last, covered_to, bytes.end);
         claimed.last = claimed.last.filter(|last| self.batch_at(last.position).is_err());
         claimed
