@@ -565,6 +565,8 @@ fn check_next(view: Option<View>, header: &Header) -> Result<(), Error> {
         return Err(fenced(header, view.epoch));
     }
     let next = header.base_sequence;
+    // A derived snapshot can keep a transaction without its batches; see `Producers::before`.
+    let is_sequence_lost = || view.in_transaction && view.last_sequence == Sequence::NONE;
     if header.producer_epoch != view.epoch {
         if next.0 != 0 {
             return Err(Error::refused(
@@ -575,7 +577,7 @@ fn check_next(view: Option<View>, header: &Header) -> Result<(), Error> {
                 ),
             ));
         }
-    } else if !in_sequence(view.last_sequence, next) {
+    } else if !in_sequence(view.last_sequence, next) && !is_sequence_lost() {
         return Err(Error::refused(
             ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER,
             format!(

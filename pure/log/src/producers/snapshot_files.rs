@@ -72,15 +72,20 @@ pub(crate) fn derive_first<D: Disk>(
         return Ok(Producers::default());
     }
     let mut later = snapshots.iter().filter(|offset| **offset > first);
-    let oldest = later.find_map(|offset| read(dir.disk, dir.path, *offset).transpose()).transpose()?;
+    let oldest = later.find_map(|offset| read(dir.disk, dir.path, *offset).ok().flatten());
     let producers = oldest.as_ref().unwrap_or(current).before(first);
     if !producers.is_empty() {
         types::mark!("first-snapshot-derived");
-        let path = names::path(dir.path, first, names::SNAPSHOT);
-        let written = dir.disk.write_small(&path, &producer_snapshot::encode(&producers), true);
-        written.or_else(|error| if error.kind == ErrorKind::Full { Ok(()) } else { Err(error) })?;
+        replace(dir, first, &producers)?;
     }
     Ok(producers)
+}
+
+/// Writes the snapshot at `offset` durably. On a full disk, it only removes the old one.
+pub(crate) fn replace<D: Disk>(dir: PartitionDir<'_, D>, offset: Offset, producers: &Producers) -> Result<(), Error> {
+    let path = names::path(dir.path, offset, names::SNAPSHOT);
+    let written = dir.disk.write_small(&path, &producer_snapshot::encode(producers), true);
+    Ok(written.or_else(|error| if error.kind == ErrorKind::Full { dir.disk.remove(&path) } else { Err(error) })?)
 }
 
 impl<D: Disk> Log<D> {

@@ -32,14 +32,14 @@ impl<D: Disk> Log<D> {
         Ok((snapshot_files::derive_first(dir, first, &snapshots, &self.producers)?, first))
     }
 
-    /// Replays the batches from `from` on into the producer state and the transaction indexes. Without `verifies`, it verifies only
-    /// the markers.
+    /// Replays the batches from `from` on into the producer state and the transaction indexes. Without `verifies`, only
+    /// a damaged marker is an error, and other damage keeps it from replacing lost snapshots.
     pub(crate) fn replay(&mut self, from: Offset, verifies: bool, report: &mut Report) -> Result<(), Error> {
         self.forget_compacted_transactions(from)?;
         // They are written at the end. After a failure, the segment list must still confirm the old ones.
-        let mut indexes = Vec::new();
+        let (mut indexes, mut is_intact) = (Vec::new(), true);
         for at in self.segment_of(from)..self.segments.len() {
-            if self.segments[at].base > from {
+            if is_intact && self.segments[at].base > from {
                 self.replace_lost_snapshot(at);
             }
             let dir = PartitionDir { disk: &self.disk, path: &self.identity.folder };
@@ -64,9 +64,11 @@ impl<D: Disk> Log<D> {
             report.scanned_bytes += u64::from(segment.bytes - position);
             let mut newest: BTreeMap<ProducerId, VecDeque<Found>> = BTreeMap::new();
             // A damaged sequence would make a new batch pass for a retry.
-            let verify = |newest: &BTreeMap<ProducerId, VecDeque<Found>>| {
-                let mut batches = newest.values().flatten().filter(|_| verifies);
-                batches.try_for_each(|found| read_verified(dir, base, &file, found).map(drop))
+            let mut verify = |newest: &BTreeMap<ProducerId, VecDeque<Found>>| {
+                let verified =
+                    newest.values().flatten().try_for_each(|it| read_verified(dir, base, &file, it).map(drop));
+                is_intact &= verified.is_ok();
+                if verifies { verified } else { Ok(()) }
             };
             while let Some(found) = scan.next().map_err(|stop| stop.into_error(|| log_path(dir, base)))? {
                 let header = &found.header;

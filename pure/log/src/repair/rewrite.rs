@@ -163,14 +163,19 @@ impl<'a, D: Disk> Rewriter<'a, D> {
 
     /// Makes recovery replay the log from `base` or earlier, which rebuilds the transaction indexes.
     fn remove_snapshots_after(&self, base: Offset) -> Result<(), Error> {
-        let (dir, snapshots) = (self.recovery.partition_dir(), &self.contents.snapshots);
-        let first = self.contents.segments.first().map_or(base, |first| base.min(*first));
-        if snapshots.last() > Some(&base) && snapshot_files::read(dir.disk, dir.path, first)?.is_none() {
-            snapshot_files::derive_first(dir, first, snapshots, &Producers::default())?;
-        }
-        let later = snapshots.iter().filter(|offset| **offset > base);
+        self.ensure_snapshot(self.contents.segments.first().map_or(base, |first| base.min(*first)))?;
+        let (dir, later) = (self.recovery.partition_dir(), self.contents.snapshots.iter().filter(|it| **it > base));
         later.map(|offset| self.path(*offset, names::SNAPSHOT)).try_for_each(|path| dir.disk.remove(&path))?;
         Ok(dir.disk.sync_folder(dir.path)?)
+    }
+
+    /// Derives the first segment's producer snapshot if it is lost, while the later ones still exist.
+    fn ensure_snapshot(&self, first: Offset) -> Result<(), Error> {
+        let dir = self.recovery.partition_dir();
+        if let Ok(None) = snapshot_files::read(dir.disk, dir.path, first) {
+            snapshot_files::derive_first(dir, first, &self.contents.snapshots, &Producers::default())?;
+        }
+        Ok(())
     }
 
     fn remove_indexes(&self, base: Offset) -> Result<(), Error> {
@@ -233,6 +238,7 @@ impl<'a, D: Disk> Rewriter<'a, D> {
         all.iter().filter(|(_, batches)| !batches.is_empty()).for_each(|(hole, _)| self.contents.include(hole.segment));
         let segments = self.contents.segments.clone();
         let first = segments[..segments.partition_point(|base| *base <= survey.start)].last().copied();
+        first.filter(|_| tail.is_some()).map(|first| self.ensure_snapshot(first)).transpose()?;
         self.remove_segments(|base| tail.as_ref().is_some_and(|tail| base > tail.segment))?;
         for base in segments.iter().copied().filter(|base| tail.as_ref().is_none_or(|tail| *base <= tail.segment)) {
             let holes = Vec::from_iter(all.iter().filter(|(hole, _)| hole.segment == base));
@@ -244,7 +250,8 @@ impl<'a, D: Disk> Rewriter<'a, D> {
                     holes.partition_point(|(hole, _)| hole.anchor.is_some() && hole.offsets.end <= survey.start);
                 let from = holes[..deleted].last().map_or(0, |(hole, _)| hole.bytes.start);
                 if deleted > 0 {
-                    self.recovery.disk.remove(&self.path(base, names::SNAPSHOT))?;
+                    // A missing one would be derived again, with sequences that the removed batches had outdated.
+                    snapshot_files::replace(self.recovery.partition_dir(), base, &Producers::default())?;
                 }
                 self.remove_indexes(base)?;
                 if let Some((temporary, bytes)) = self.excise(base, from, &holes[deleted.saturating_sub(1)..])? {

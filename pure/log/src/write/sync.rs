@@ -97,14 +97,15 @@ impl<D: Disk> Log<D> {
         };
         self.durability.sync_started();
         let directory = &self.identity.folder;
-        let last = self.segments.len() - 1;
-        let mut names_changed = self.has_unsynced_deletion();
+        let (last, is_tiered) = (self.segments.len() - 1, self.config.remote.is_tiered);
+        let has_deletion = self.has_unsynced_deletion();
+        let mut names_changed = has_deletion;
         for (at, segment) in self.segments.iter_mut().enumerate() {
             let sealed = at < last;
             let is_skipped = segment.bytes == 0 || if sealed { segment.sealed_synced } else { !with_active };
             // If the earlier segments are deleted, this snapshot is the only record of their producers. Local retention deletes
             // them as soon as they are synced and uploaded.
-            if !sealed && !segment.names_synced && (!is_skipped || at > 0 && self.config.remote.is_tiered) {
+            if !sealed && !segment.names_synced && (!is_skipped || has_deletion && at == 0 || at > 0 && is_tiered) {
                 job.paths.push(names::path(directory, segment.base, names::SNAPSHOT));
                 names_changed = true;
             }

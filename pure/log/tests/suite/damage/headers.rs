@@ -14,7 +14,7 @@ const EPOCH: usize = 15;
 const MAGIC: usize = 16;
 const CRC: usize = 20;
 const LAST_OFFSET_DELTA: usize = 26;
-const VALUE: usize = 80;
+pub(super) const VALUE: usize = 80;
 
 /// The offset of a batch in the first segment, a position in that batch, and a mask.
 type Flip = (usize, usize, u8);
@@ -63,7 +63,12 @@ fn step(disk: &MemoryDisk, epoch: i32, action: Action) -> Survey {
     step_with((&checkpoint(), Trust::Killed), disk, epoch, action)
 }
 
-fn step_with((checkpoint, trust): (&Checkpoint, Trust), disk: &MemoryDisk, epoch: i32, action: Action) -> Survey {
+pub(super) fn step_with(
+    (checkpoint, trust): (&Checkpoint, Trust),
+    disk: &MemoryDisk,
+    epoch: i32,
+    action: Action,
+) -> Survey {
     let recovery = checkpoint.recovery(disk, config(), trust);
     let step = Step { recovery, evidence: checkpoint.evidence, fingerprints: checkpoint.list.clone(), action };
     step.run_in(Some(LeaderEpoch(epoch))).unwrap().survey
@@ -80,7 +85,7 @@ fn surveyed(files: &Files, epoch: i32) -> String {
     report(&step(&disk_with(files), epoch, Action::Survey))
 }
 
-fn salvage(source: &Writer, wanted: &Wanted) -> Salvaged {
+pub(super) fn salvage(source: &Writer, wanted: &Wanted) -> Salvaged {
     let job = Salvage {
         disk: source.disk.clone(),
         identity: identity(),
@@ -579,6 +584,29 @@ fn a_source_that_lacks_the_anchor_fills_a_hole_whichever_field_of_each_header_is
 }
 
 #[test]
+fn record_bytes_that_resemble_headers_do_not_prevent_a_repair() {
+    let write = |later: i64| {
+        let (mut writer, mut builder) = (written(&[0; 3]), Builder::new(Template::default()));
+        // Each repetition begins a header whose only wrong field is the record count.
+        let mut pattern = [0; MAGIC + 1];
+        (pattern[LENGTH], pattern[MAGIC]) = (50, 2);
+        builder.append(Timestamp(1000), None, Some(&pattern.repeat(37)), &[]);
+        writer.append(builder.finish(), Origin::Client);
+        writer.epoch = 1;
+        writer.update(later, 5);
+        writer
+    };
+    let (mut files, source) = (files(&write(2).disk), write(0));
+    let segment = files.get_mut(FIRST).unwrap();
+    let size = batch_bytes(segment);
+    [2, 3].into_iter().for_each(|offset| segment[offset * size + CRC] ^= 1);
+    let survey = step(&disk_with(&files), 1, Action::Survey);
+    let wanted = survey.hole_after(Offset::ZERO).unwrap();
+    assert_eq!(wanted.offsets, Offset(2)..Offset(4));
+    assert!(survey.accept(&wanted, &salvage(&source, &wanted)).is_some());
+}
+
+#[test]
 fn an_anchor_with_a_lowered_epoch_does_not_vouch_for_a_deposed_leaders_batch() {
     let epochs = [0, 0, 0, 0, 1, 1, 1];
     let mut deposed = written(&epochs[..4]);
@@ -849,21 +877,4 @@ fn an_upload_refuses_a_wrong_base_offset_in_any_of_its_batches() {
             assert!(matches!(result, Err(Error::Corrupt { .. })), "{from} {batch} {bit} {is_during_job}");
         }
     }
-}
-
-#[test]
-fn a_repair_derives_a_lost_first_snapshot_before_it_removes_the_later_ones() {
-    let writer = with_deleted_producers();
-    let first = format!("t-0/{:020}", writer.log.local_start_offset().0);
-    let (disk, checkpoint) = (disk_with(&files(&writer.disk)), Checkpoint::of(&writer.log, false));
-    let checkpoint = Checkpoint { evidence: Evidence { is_only_replica: false, ..checkpoint.evidence }, ..checkpoint };
-    disk.rot(&format!("{first}.snapshot"), 20, 1);
-    disk.rot(&format!("{first}.log"), VALUE as u64, 1);
-    let step = |action| step_with((&checkpoint, Trust::Killed), &disk, writer.epoch, action);
-    let survey = step(Action::Survey);
-    let wanted = survey.hole_after(Offset::ZERO).unwrap();
-    let patch = survey.accept(&wanted, &salvage(&writer, &wanted)).unwrap();
-    step(Action::Finish(step(Action::Patch(survey, patch)), log::repair::Ending::Repaired));
-    let (log, _) = checkpoint.recover(&disk, config(), Trust::Killed).unwrap();
-    assert_eq!(producers(&log), producers(&writer.log));
 }

@@ -6,6 +6,7 @@
 
 mod giving_up;
 mod headers;
+mod producer_snapshots;
 mod segment_list;
 
 use expect_test::expect;
@@ -557,77 +558,6 @@ fn an_abort_between_the_checkpoint_and_a_producer_snapshot_is_not_lost() {
     assert!(writer.log.aborted(Offset(0), Offset(2)).unwrap_err().to_string().contains("0.txnindex"));
     let (log, _) = checkpoint.recover(&writer.disk, config(), Trust::Killed).unwrap();
     assert_eq!(log.aborted(Offset(0), Offset(2)), Ok(vec![(ProducerId(2), Offset(0))]));
-}
-
-#[test]
-fn recovery_replaces_the_producer_snapshots_that_a_repair_has_removed() {
-    let mut writer = Writer::new(1);
-    writer.rounds(6);
-    writer.sync();
-    let mut remaining = files(&writer.disk);
-    let is_snapshot = |path: &String, _: &mut Vec<u8>| path.ends_with(".snapshot");
-    let removed = Files::from_iter(remaining.extract_if(.., is_snapshot));
-    assert!(removed.len() > 1);
-    let disk = disk_with(&remaining);
-    Checkpoint::of(&writer.log, false).recover(&disk, config(), Trust::Killed).unwrap();
-    assert_eq!(Files::from_iter(files(&disk).extract_if(.., is_snapshot)), removed);
-}
-
-/// All batches of the producers 8 and 9 are in deleted segments, and the transaction of 9 is still open.
-fn with_deleted_producers() -> Writer {
-    let mut writer = Writer::new(1);
-    writer.produce(8, false);
-    writer.produce(9, true);
-    writer.rounds(6);
-    writer.log.discard(NOW, Span::Before(writer.log.first_segment_end()), Reason::DeleteRecords).unwrap();
-    writer.tick();
-    writer.sync();
-    assert!(writer.log.local_start_offset() > Offset(1));
-    writer
-}
-
-fn producers(log: &Log<MemoryDisk>) -> Vec<(ProducerId, log::Producer)> {
-    log.producers().map(|(id, producer)| (id, producer.clone())).collect()
-}
-
-#[test]
-fn recovery_derives_a_lost_first_snapshot_from_one_above_the_recovery_point() {
-    let writer = with_deleted_producers();
-    let (disk, first) = (disk_with(&files(&writer.disk)), writer.log.local_start_offset());
-    disk.rot(&format!("t-0/{:020}.snapshot", first.0), 20, 1);
-    let checkpoint = Checkpoint { recovery_point: first, ..Checkpoint::of(&writer.log, false) };
-    let (log, _) = checkpoint.recover(&disk, config(), Trust::PowerLost).unwrap();
-    assert_eq!(producers(&log), producers(&writer.log));
-}
-
-#[test]
-fn a_truncation_derives_a_lost_first_snapshot_from_the_current_state() {
-    let truncated = |is_damaged: bool| {
-        let Writer { disk, mut log, .. } = with_deleted_producers();
-        let first = log.local_start_offset();
-        disk.rot(&format!("t-0/{:020}.snapshot", first.0), 20, is_damaged.into());
-        log.discard(NOW, Span::From(first.plus(7)), Reason::Move).unwrap();
-        let (restarted, _) = Checkpoint::of(&log, false).recover(&disk, config(), Trust::Killed).unwrap();
-        assert_eq!(producers(&restarted), producers(&log));
-        Vec::from_iter(log.producers().map(|(id, it)| (id, it.epoch, it.last_sequence(), it.transaction_start)))
-    };
-    assert_eq!(truncated(true), truncated(false));
-}
-
-#[test]
-fn a_tiered_segment_counts_as_synced_only_with_the_snapshot_that_follows_it() {
-    let (mut writer, mut config) = (Writer::new(1), config());
-    config.remote.is_tiered = true;
-    writer.log.set_config(Arc::new(config));
-    writer.rounds(2);
-    let job = writer.log.start_sealed_sync();
-    writer.log.sync_done(job.run()).unwrap();
-    let path = format!("t-0/{:020}.snapshot", writer.log.synced_offset().0);
-    for seed in 0..20 {
-        let disk = writer.disk.deep_copy(seed);
-        disk.lose_power();
-        assert_eq!(files(&disk).get(&path), Some(&files(&writer.disk)[&path]), "seed {seed}");
-    }
 }
 
 #[test]
