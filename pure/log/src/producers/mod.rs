@@ -278,8 +278,11 @@ impl Producers {
             let mut then = Producer { batches: LastBatches::None, transaction_start, ..*now };
             now.batches.iter().filter(|kept| kept.last_offset < offset).for_each(|kept| then.batches.push(*kept));
             // A known producer without batches must begin at sequence 0, so one that has lost them here stays unknown.
-            if then.batches.is_empty() == now.batches.is_empty() || transaction_start.is_some() {
+            // Its transaction is kept without an epoch, which allows any sequence, as in Kafka.
+            if then.batches.is_empty() == now.batches.is_empty() {
                 earlier.load(id, then);
+            } else if transaction_start.is_some() {
+                earlier.load(id, Producer { epoch: ProducerEpoch::NONE, ..then });
             }
         }
         earlier
@@ -565,10 +568,8 @@ fn check_next(view: Option<View>, header: &Header) -> Result<(), Error> {
         return Err(fenced(header, view.epoch));
     }
     let next = header.base_sequence;
-    // A derived snapshot can keep a transaction without its batches; see `Producers::before`.
-    let is_sequence_lost = || view.in_transaction && view.last_sequence == Sequence::NONE;
     if header.producer_epoch != view.epoch {
-        if next.0 != 0 {
+        if next.0 != 0 && view.epoch != ProducerEpoch::NONE {
             return Err(Error::refused(
                 ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER,
                 format!(
@@ -577,7 +578,7 @@ fn check_next(view: Option<View>, header: &Header) -> Result<(), Error> {
                 ),
             ));
         }
-    } else if !in_sequence(view.last_sequence, next) && !is_sequence_lost() {
+    } else if !in_sequence(view.last_sequence, next) {
         return Err(Error::refused(
             ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER,
             format!(

@@ -55,6 +55,8 @@ pub(super) fn patch<D: Disk>(
     let has_listed_size = list.get(hole.segment).is_some_and(|listed| listed.bytes == Some(hole.bytes.end));
     let is_resized = hole.is_at_end && patch.to == hole.offsets.end && patch.records.len() != hole.bytes.len();
     let needs_marker = is_resized && has_listed_size && !hole.bytes.is_empty() && !evidence.is_only_replica;
+    let first = rewriter.first_retained(survey.start).or(rewriter.contents.segments.first().copied());
+    rewriter.ensure_snapshot(first.map_or(hole.segment, |first| first.min(hole.segment)))?;
     let has_changed = rewriter.fill(hole, patch)?;
     types::mark!("patch-resizes-segment", needs_marker);
     if needs_marker && let Err(error) = rewritten::mark(recovery.partition_dir(), list, hole.segment, hole.bytes.end) {
@@ -163,10 +165,14 @@ impl<'a, D: Disk> Rewriter<'a, D> {
 
     /// Makes recovery replay the log from `base` or earlier, which rebuilds the transaction indexes.
     fn remove_snapshots_after(&self, base: Offset) -> Result<(), Error> {
-        self.ensure_snapshot(self.contents.segments.first().map_or(base, |first| base.min(*first)))?;
         let (dir, later) = (self.recovery.partition_dir(), self.contents.snapshots.iter().filter(|it| **it > base));
         later.map(|offset| self.path(*offset, names::SNAPSHOT)).try_for_each(|path| dir.disk.remove(&path))?;
         Ok(dir.disk.sync_folder(dir.path)?)
+    }
+
+    /// The segment that contains the log start offset, unless it is lost or only in the bucket.
+    fn first_retained(&self, start: Offset) -> Option<Offset> {
+        self.contents.segments.iter().copied().take_while(|base| *base <= start).last()
     }
 
     /// Derives the first segment's producer snapshot if it is lost, while the later ones still exist.
@@ -237,7 +243,7 @@ impl<'a, D: Disk> Rewriter<'a, D> {
         let all = Vec::from_iter(holes.iter().map(|hole| (hole, within(hole))));
         all.iter().filter(|(_, batches)| !batches.is_empty()).for_each(|(hole, _)| self.contents.include(hole.segment));
         let segments = self.contents.segments.clone();
-        let first = segments[..segments.partition_point(|base| *base <= survey.start)].last().copied();
+        let first = self.first_retained(survey.start);
         first.filter(|_| tail.is_some()).map(|first| self.ensure_snapshot(first)).transpose()?;
         self.remove_segments(|base| tail.as_ref().is_some_and(|tail| base > tail.segment))?;
         for base in segments.iter().copied().filter(|base| tail.as_ref().is_none_or(|tail| *base <= tail.segment)) {

@@ -1,6 +1,7 @@
 //! Lost and damaged producer snapshots, which are the only record of the producers of deleted segments.
 
 use super::headers::{VALUE, salvage, step_with};
+use super::segment_list::compacted;
 use super::*;
 use log::repair::{Action, Ending::Repaired};
 use log::{ErrorKind, Fault, Operation};
@@ -138,6 +139,17 @@ fn a_repair_derives_a_lost_first_snapshot_before_it_removes_the_later_ones() {
 }
 
 #[test]
+fn a_repair_does_not_rely_on_the_snapshot_of_a_segment_that_awaits_deletion() {
+    let mut writer = with_deleted_producers();
+    let first = writer.log.first_segment_end();
+    writer.log.discard(NOW, Span::Before(first), Reason::DeleteRecords).unwrap();
+    let disk = disk_with(&files(&writer.disk));
+    disk.rot(&file(first, "snapshot"), 20, 1);
+    damage(&disk, first.plus(1));
+    assert_eq!(sequences(&repaired(&disk, &writer)), sequences(&writer.log));
+}
+
+#[test]
 fn a_repair_derives_a_lost_first_snapshot_before_it_removes_a_damaged_tail() {
     let writer = with_deleted_producers();
     let (disk, first) = (disk_with(&files(&writer.disk)), writer.log.local_start_offset());
@@ -183,17 +195,21 @@ fn a_producer_continues_after_a_repair_has_removed_its_last_batch_among_deleted_
 
 #[test]
 fn a_transaction_continues_after_a_truncation_has_removed_all_its_known_batches() {
-    let mut writer = Writer::new(1);
-    writer.produce(9, true);
-    writer.update(12, 5);
-    (0..5).for_each(|_| writer.produce(9, true));
-    writer.log.discard(NOW, Span::Before(writer.log.first_segment_end()), Reason::DeleteRecords).unwrap();
-    writer.tick();
-    writer.disk.rot(&file(writer.log.local_start_offset(), "snapshot"), 20, 1);
-    writer.log.discard(NOW, Span::From(Offset(13)), Reason::Move).unwrap();
-    writer.sequences.insert(9, 1);
-    writer.produce(9, true);
-    assert_eq!(writer.log.end_offset(), Offset(14));
+    // A compacted log also forgets the transaction, because none of its batches is left.
+    for config in [config(), compacted()] {
+        let mut writer = Writer::new(1);
+        writer.produce(9, true);
+        writer.update(12, 5);
+        (0..5).for_each(|_| writer.produce(9, true));
+        writer.log.discard(NOW, Span::Before(writer.log.first_segment_end()), Reason::DeleteRecords).unwrap();
+        writer.tick();
+        writer.log.set_config(Arc::new(config));
+        writer.disk.rot(&file(writer.log.local_start_offset(), "snapshot"), 20, 1);
+        writer.log.discard(NOW, Span::From(Offset(13)), Reason::Move).unwrap();
+        writer.sequences.insert(9, 1);
+        writer.produce(9, true);
+        assert_eq!(writer.log.end_offset(), Offset(14));
+    }
 }
 
 #[test]

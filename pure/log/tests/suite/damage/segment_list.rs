@@ -5,7 +5,7 @@ use log::{CleanProgress, Compaction, Job, JobDone, Open};
 
 const FIRST: &str = "t-0/00000000000000000000.log";
 
-fn compacted() -> Config {
+pub(super) fn compacted() -> Config {
     Config {
         cleanup: Cleanup { delete: false, compact: true },
         min_cleanable_dirty_ratio: 0.0,
