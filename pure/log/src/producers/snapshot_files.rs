@@ -62,6 +62,7 @@ pub(crate) fn read(disk: &impl Disk, directory: &str, offset: Offset) -> Result<
 
 /// Replaces the lost snapshot of a log's first segment, without which a replay would forget the producers of the deleted
 /// segments. It derives them from the oldest later one among `snapshots` that is valid, or else from the `current` state.
+/// That is empty outside a truncation, so without any valid snapshot those producers are forgotten (F9).
 pub(crate) fn derive_first<D: Disk>(
     dir: PartitionDir<'_, D>,
     first: Offset,

@@ -57,7 +57,7 @@ pub(crate) enum Fact {
 /// What recovery does with a segment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Verdict {
-    /// Loads it without a scan. Only its first batch is compared; a scrub compares its digest later.
+    /// Loads it without a scan, except for the tail of the active one. Only its first batch is compared; a scrub compares its digest later.
     Unchanged,
     /// The `loader` checks that it ends where the next one begins, and cuts off what a crash has torn.
     Changed,

@@ -5,6 +5,7 @@
 //! is kept, and marked (`gaps`), so that any gap that appears or widens later is damage. A power loss has taken its unsynced tail:
 //! the log ends there. Or records are lost, and recovery fails. Likewise, bytes that are not a batch are cut off only where a
 //! crash can have left them: a kill tears at most the last batch, and a power loss only what is above the recovery point.
+//! After a crash, a log that no other replica can repair also loses a last batch with a wrong checksum, unless that is a marker.
 
 use crate::discard::Permit;
 use crate::epochs::Epochs;

@@ -3,16 +3,17 @@
 //! The ISR and the ELR say which replicas had all committed records, but not what their disks have kept. So such a replica leads
 //! only once others had the chance to show more, and without one, all replicas must be compared.
 //!
-//! A replica is *intact* if it reports no damage that keeps it offline, and *complete* if it is also in the ISR or the ELR and on its old
-//! disk. The *best* log is the longest intact one with the committed history. The first row that matches decides:
+//! A replica is *intact* if its log is online, and *complete* if it is also in the ISR or the ELR and on its old
+//! disk. It is *verified* if it has led, or caught up with a leader, since it was opened. The *best* log is the longest intact one with
+//! the committed history. The first row that matches decides:
 //!
 //! | # | Complete replica | Situation | Verdict |
 //! |---|---|---|---|
 //! | 1 | | No log is intact | Wait |
 //! | 2 | | A damaged log is ahead of the best one; see `is_ahead` | Wait |
-//! | 3 | Not one that has run all along | A damaged log continues the best one, and was first reported within 30 s | Delay |
+//! | 3 | None, or not verified | A damaged log continues the best one, and was first reported within 30 s | Delay |
 //! | 4 | As in row 3, and at most one | As row 3, but after those 30 s | Wait |
-//! | 5 | Yes | All logs are known, or it has run all along, or it has waited for the others | Elect |
+//! | 5 | Yes | All logs are known, or it is verified, or it has waited for the others | Elect |
 //! | 6 | Yes | Otherwise | Delay |
 //! | 7 | No | All replicas are empty, or unfinished copies of a reassignment | Delay |
 //! | 8 | No | A log is unknown | Wait |

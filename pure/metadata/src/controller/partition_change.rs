@@ -245,7 +245,7 @@ impl<'a> Change<'a> {
     }
 
     /// Lets a replica whose directory is missing start again empty, by assigning it an online directory. Only an operator's unclean
-    /// election does that: `unclean.leader.election.enable` must not turn an unmounted disk into data loss.
+    /// election does that, because the disk may only be unmounted. `unclean.leader.election.enable` chooses among existing logs.
     pub fn give_up_missing(&mut self, index: PartitionIndex) {
         let after = &mut self.after;
         for (node, directory) in after.replicas.iter().zip(&mut after.directories).filter(|(_, id)| **id == MISSING) {

@@ -15,8 +15,9 @@
 //!    do, because a failover aborts the transactions that are still open here. The copy must also have been compared
 //!    with the source in the snapshot's leader epoch or a later one.
 //! 3. It commits the candidate's offsets here, each limited to the offsets of its log, unless the group is in use here
-//!    (`group_copy`). The snapshot is now a safe point, even if such groups were skipped. Offsets and records that the
-//!    source had deleted before it are now deleted here too.
+//!    (`group_copy`). The snapshot is now a safe point, even if such groups were skipped. Offsets that the source
+//!    had deleted are now deleted here too. So are the records that it had deleted before the previous snapshot, unless
+//!    the link has its own retention.
 //!
 //! The next round takes a new candidate, once the schemas are copied and every selected topic has its mirror.
 //!
