@@ -128,7 +128,7 @@ impl<'a> Comparison<'a> {
     ///
     /// | Complete replica | What counts |
     /// |---|---|
-    /// | One that has run all along | Nothing |
+    /// | A verified one | Nothing |
     /// | One that has restarted | The records below the damaged replica's high watermark |
     /// | None | Also a longer log, a newer one, and another history that was complete: the best log may be a deposed leader's |
     ///
