@@ -2,7 +2,7 @@
 //! requests.
 
 use super::state::State;
-use super::{Coordinator, Decision, MarkerRequest, Timer, Undo, Waiting};
+use super::{Coordinator, Decision, MarkerRequest, Next, Timer, Undo, Waiting};
 use crate::machine;
 use types::{ErrorCode, Now, ProducerEpoch, Text};
 
@@ -46,7 +46,11 @@ impl Coordinator {
     /// A state change of this transactional id could not be appended.
     pub(super) fn on_append_failed(&mut self, id: &Text, append: ErrorCode, out: &mut Decision) {
         let Some(known) = self.transactions.get_mut(id) else { return };
-        (known.next, known.uncommitted) = (None, known.uncommitted.saturating_sub(1));
+        if known.next.take().is_none() {
+            // Its record was in an earlier batch of the same decision, which was appended.
+            return out.next.push(Next::Stored(id.clone()));
+        }
+        known.uncommitted = known.uncommitted.saturating_sub(1);
         if known.metadata.state.is_decided() {
             // The completion is retried, and waiting requests keep waiting.
             return;

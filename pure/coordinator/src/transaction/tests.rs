@@ -37,7 +37,8 @@ struct World {
     set_back_ms: i64,
     epoch: LeaderEpoch,
     log: Vec<Record>,
-    is_full: bool,
+    /// How many more records fit, if the disk is almost full.
+    room: Option<usize>,
     /// Decisions that are appended but not committed.
     slow: Option<VecDeque<Held>>,
     clients: BTreeMap<String, Client>,
@@ -72,7 +73,7 @@ impl World {
             set_back_ms: 0,
             epoch: LeaderEpoch(7),
             log: Vec::new(),
-            is_full: false,
+            room: None,
             slow: None,
             clients: BTreeMap::new(),
             in_flight: BTreeMap::new(),
@@ -142,8 +143,9 @@ impl World {
                 self.machine.transactions.get_mut(&client.id).expect("it is initialized").metadata.producer =
                     client.producer;
             }
-            ["full"] => self.is_full = true,
-            ["free"] => self.is_full = false,
+            ["full"] => self.room = Some(0),
+            ["full", "after", count] => self.room = count.parse().ok(),
+            ["free"] => self.room = None,
             ["slow"] => self.slow = Some(VecDeque::new()),
             ["quick"] => {
                 for (replies, next) in self.slow.take().into_iter().flatten() {
@@ -209,16 +211,16 @@ impl World {
         self.carry_out(decision);
     }
 
-    fn carry_out(&mut self, decision: Decision) {
-        let decision = if self.is_full && !decision.records.is_empty() {
-            self.machine.failed(self.now, decision, ErrorCode::NOT_ENOUGH_REPLICAS)
-        } else {
-            for Record { key, value } in &decision.records {
-                self.machine.replay(None, key, value.as_ref()).expect("it was just made");
-            }
-            self.log.extend(decision.records.iter().cloned());
-            decision
-        };
+    fn carry_out(&mut self, mut decision: Decision) {
+        let count = decision.records.len().min(self.room.unwrap_or(usize::MAX));
+        self.room = self.room.map(|room| room - count);
+        for record in decision.records.drain(..count) {
+            self.machine.replay(None, &record.key, record.value.as_ref()).expect("it was just made");
+            self.log.push(record);
+        }
+        if !decision.records.is_empty() {
+            decision = self.machine.failed(self.now, decision, ErrorCode::NOT_ENOUGH_REPLICAS);
+        }
         for note in decision.notes {
             self.print(format_args!("  note of {}: {}", note.of, note.what));
         }
@@ -613,6 +615,29 @@ fn a_failed_append_changes_no_state() {
               markers of 1001/0, coordinator 7: commit t-0
               x: PrepareCommit 1001/0 t-0
               x: CompleteCommit 1001/0
+        "#]],
+    );
+}
+
+#[test]
+fn a_partly_appended_decision_requests_the_markers_of_what_was_appended() {
+    check(
+        "a init x timeout=5000
+         b init y timeout=5000
+         a add t-0
+         b add t-1
+         full after 1
+         wait 20000
+         describe x
+         describe y",
+        expect![[r#"
+            a: 1000/0
+            b: 1001/0
+            a: done
+            b: done
+              markers of 1000/1, coordinator 7: abort t-0
+              x: PrepareAbort 1000/1 t-0
+              y: Ongoing 1001/0 t-1
         "#]],
     );
 }
