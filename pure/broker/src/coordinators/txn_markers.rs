@@ -1,5 +1,11 @@
 //! Writes commit and abort markers to each partition of a transaction, retrying until it has one or is deleted. Only
 //! then does the transaction complete.
+//!
+//! A marker does not name its transaction. Before `transaction.version` 2, a producer keeps its epoch, so a copy that
+//! arrives after the completion would end the next transaction. Only a response to the newest *attempt* therefore
+//! counts: one from before a reload of the coordinator does not show that the newer copy has arrived. A partition refuses a copy
+//! with an older coordinator epoch than it has seen. Nothing stops one that stays in a connection until after its
+//! retry has succeeded, or a deposed coordinator's if its successor had no marker left to write.
 
 use crate::context::{Context, Deadline};
 use crate::coordinators::Transactions;
@@ -8,7 +14,7 @@ use crate::coordinators::transactions::{Event, by_topic, find};
 use crate::interface::operation::{Marker, Outcome, PartitionOp, ShardOp};
 use crate::interface::rpc::{DECIDED_AT_TAG, Rpc, RpcChannel, decode_result};
 use crate::replicas::Replicas;
-use coordinator::transaction::{Coordinator, MarkerRequest, NamedPartition, Next, Producer};
+use coordinator::transaction::{Coordinator, MarkerRequest, NamedPartition, Next};
 use std::collections::{BTreeMap, BTreeSet};
 use types::{ErrorCode, Instant, NodeId, PartitionIndex, Text, Timestamp};
 use wire::write_txn_markers_request::{WritableTxnMarker, WritableTxnMarkerTopic};
@@ -26,6 +32,7 @@ type Key = (PartitionIndex, Text);
 #[derive(Default)]
 pub(super) struct Markers {
     in_flight: BTreeMap<Key, InFlight>,
+    attempts: u64,
     retry_at: Option<Instant>,
 }
 
@@ -34,7 +41,8 @@ struct InFlight {
     marking: MarkerRequest,
     /// Set only in a cluster with a bucket.
     decided_at: Option<Timestamp>,
-    /// The number of nodes that have not responded.
+    attempt: u64,
+    /// The number of nodes that have not responded to that attempt.
     pending_nodes: usize,
 }
 
@@ -52,7 +60,7 @@ impl Transactions {
             let key = (partition, marking.id.clone());
             let coordinator = self.host.active(partition).filter(|_| context.image.has_used_bucket());
             let decided_at = coordinator.and_then(|coordinator| coordinator.decided_at(&marking.id));
-            self.markers.in_flight.insert(key.clone(), InFlight { marking, decided_at, pending_nodes: 0 });
+            self.markers.in_flight.insert(key.clone(), InFlight { marking, decided_at, attempt: 0, pending_nodes: 0 });
             self.mark(context, replicas, key);
         }
     }
@@ -69,7 +77,8 @@ impl Transactions {
 
     /// Sends a transaction's markers to the leaders of all partitions that have none yet.
     fn mark(&mut self, context: &mut Context, replicas: &mut Replicas, key: Key) {
-        let Some(InFlight { marking, decided_at, pending_nodes }) = self.markers.in_flight.get_mut(&key) else {
+        let Some(InFlight { marking, decided_at, attempt, pending_nodes }) = self.markers.in_flight.get_mut(&key)
+        else {
             return;
         };
         // The leader epoch can advance while the coordinator stays loaded. If another broker led in between and wrote
@@ -86,7 +95,8 @@ impl Transactions {
                 by_leader.entry(leader).or_default().push(place.clone());
             }
         }
-        *pending_nodes = by_leader.len();
+        self.markers.attempts += 1;
+        (*attempt, *pending_nodes) = (self.markers.attempts, by_leader.len());
         if by_leader.is_empty() {
             return self.marked(context, replicas, &key, Vec::new());
         }
@@ -107,14 +117,14 @@ impl Transactions {
             None => ShardOp::refused(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, String::new()),
         };
         let shard_ops = places.iter().map(shard_op).collect();
-        let (key, producer) = (key.clone(), marker.producer);
+        let (key, attempt) = (key.clone(), self.markers.attempts);
         let then = Box::new(move |it: &mut Transactions, context: &mut Context, replicas: &mut Replicas, outcomes| {
             let outcomes: Vec<Outcome> = outcomes;
             let codes = outcomes.into_iter().map(|outcome| match outcome {
                 Outcome::Produced(_) => ErrorCode::NONE,
                 other => other.into_failure().0,
             });
-            it.on_results(context, replicas, &key, producer, places.into_iter().zip(codes).collect());
+            it.on_results(context, replicas, &key, attempt, places.into_iter().zip(codes).collect());
         });
         self.events.push_back(Event::Perform { shard_ops, then });
     }
@@ -127,7 +137,7 @@ impl Transactions {
         leader: NodeId,
         places: Vec<NamedPartition>,
     ) {
-        let (key, producer) = (key.clone(), marker.producer);
+        let (key, attempt) = (key.clone(), self.markers.attempts);
         let request = request(marker, &places);
         let Some(to) = context.broker_address(leader) else {
             // The broker has just left, and its partitions are about to get another leader.
@@ -141,7 +151,7 @@ impl Transactions {
         let encoded = rpc.encode(&context.node.peer_name);
         let then = Box::new(move |it: &mut Transactions, context: &mut Context, replicas: &mut Replicas, response| {
             let response = decode_result::<WriteTxnMarkersRequest>(response);
-            it.on_results(context, replicas, &key, producer, response.map(results).unwrap_or_default());
+            it.on_results(context, replicas, &key, attempt, response.map(results).unwrap_or_default());
         });
         self.events.push_back(Event::SendRpc { encoded, then });
     }
@@ -152,11 +162,12 @@ impl Transactions {
         context: &mut Context,
         replicas: &mut Replicas,
         key: &Key,
-        producer: Producer,
+        attempt: u64,
         results: Vec<(NamedPartition, ErrorCode)>,
     ) {
-        let known = self.markers.in_flight.get_mut(key).filter(|in_flight| in_flight.marking.producer == producer);
-        if let Some(in_flight) = known {
+        let Some(in_flight) = self.markers.in_flight.get_mut(key) else { return };
+        types::mark!("marker-response-for-earlier-attempt", in_flight.attempt != attempt);
+        if in_flight.attempt == attempt {
             in_flight.pending_nodes = in_flight.pending_nodes.saturating_sub(1);
             self.marked(context, replicas, key, results);
         }
