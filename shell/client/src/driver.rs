@@ -222,6 +222,15 @@ impl<E: Engine> Owner<E> {
         let _inside = self.0.thread.runtime.enter();
         tokio::time::sleep(timeout)
     }
+
+    /// Awaits `future`, or cancels it after `timeout` and returns `None`. A future that is ready wins over the timeout.
+    pub async fn within<T>(&self, timeout: Duration, future: impl Future<Output = T>) -> Option<T> {
+        tokio::select! {
+            biased;
+            output = future => Some(output),
+            () = self.sleep(timeout) => None,
+        }
+    }
 }
 
 /// The Tokio runtime in which the client was created. Callbacks run in its context, so that they can spawn tasks there.

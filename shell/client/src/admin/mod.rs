@@ -102,15 +102,12 @@ impl Client {
         let bootstrap = Bootstrap { left, problems: Vec::new(), cause: Cause::Other, reply };
         let client = Client::start_with((options, dialer), IoThread::for_admin()?, discovery, Some(bootstrap));
         let timeout = Duration::from_millis(client.options.connect_timeout_ms);
-        tokio::select! {
-            biased;
-            result = receiver => result.map_err(|_| Error::Closed)??,
-            () = client.shared.sleep(timeout) => {
-                let silent = client.options.bootstrap.iter().map(|(host, port)| format!("{host}:{port}: no response"));
-                let problems = client.shared.last_problem().map_or_else(|| silent.collect(), |problem| vec![problem]);
-                return Err(ConnectError { error: Error::Unreachable { problems }, cause: client.shared.last_cause() });
-            }
-        }
+        let Some(result) = client.shared.within(timeout, receiver).await else {
+            let silent = client.options.bootstrap.iter().map(|(host, port)| format!("{host}:{port}: no response"));
+            let problems = client.shared.last_problem().map_or_else(|| silent.collect(), |problem| vec![problem]);
+            return Err(ConnectError { error: Error::Unreachable { problems }, cause: client.shared.last_cause() });
+        };
+        result.map_err(|_| Error::Closed)??;
         Ok(client)
     }
 

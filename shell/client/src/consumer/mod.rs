@@ -339,11 +339,7 @@ impl Consumer {
             self.revoke_all(Change::Closed).await?;
             self.run_steps(|state, _| if state.engine.is_closed() { PollStep::Ready(()) } else { PollStep::Wait }).await
         };
-        tokio::select! {
-            biased;
-            closed = close => closed.is_ok(),
-            () = self.shared.sleep(timeout) => false,
-        }
+        matches!(self.shared.within(timeout, close).await, Some(Ok(())))
     }
 }
 

@@ -7,14 +7,15 @@ use std::str::Chars;
 const FILE_BYTES_MAX: u64 = 16 << 20;
 
 pub(super) fn read_bytes(path: &Path) -> Result<Vec<u8>, String> {
+    read_at_most(path, FILE_BYTES_MAX)?.ok_or_else(|| format!("the file is larger than {FILE_BYTES_MAX} bytes"))
+}
+
+/// The content of a file, or `None` if it is larger than `bytes_max`.
+pub(crate) fn read_at_most(path: &Path, bytes_max: u64) -> Result<Option<Vec<u8>>, String> {
     let mut bytes = Vec::new();
-    let read = std::fs::File::open(path).and_then(|file| file.take(FILE_BYTES_MAX + 1).read_to_end(&mut bytes));
+    let read = std::fs::File::open(path).and_then(|file| file.take(bytes_max + 1).read_to_end(&mut bytes));
     let length = read.map_err(|error| error.to_string())?;
-    if length as u64 > FILE_BYTES_MAX {
-        Err(format!("the file is larger than {FILE_BYTES_MAX} bytes"))
-    } else {
-        Ok(bytes)
-    }
+    Ok((length as u64 <= bytes_max).then_some(bytes))
 }
 
 /// The text of a properties file with `\n` line ends. A line that is not UTF-8 is read as Latin-1, as Java does.

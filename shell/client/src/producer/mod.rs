@@ -289,11 +289,8 @@ impl Producer {
     /// # Errors
     /// [`Error::TimedOut`] if the timeout expires.
     pub async fn close_within(self, timeout: Duration) -> Result<(), Error> {
-        let deadline = self.shared.sleep(timeout);
-        tokio::select! {
-            biased;
-            () = self.finish() => return Ok(()),
-            () = deadline => {}
+        if self.shared.within(timeout, self.finish()).await.is_some() {
+            return Ok(());
         }
         self.shared.apply(|sender, now| {
             sender.fail_accepted(Instant(u64::MAX), &Error::Closed);

@@ -57,11 +57,9 @@ impl Producer {
             sender.offsets.insert(number, reply);
             Ok(result)
         })?;
-        tokio::select! {
-            biased;
-            result = requested.map_err(Error::Transaction)? => result.map_err(|_| Error::Closed)?.map_err(Error::Transaction),
-            () = self.shared.sleep(self.block) => Err(self.timed_out("the offsets are not part of the transaction yet")),
-        }
+        let result = self.shared.within(self.block, requested.map_err(Error::Transaction)?).await;
+        let result = result.ok_or_else(|| self.timed_out("the offsets are not part of the transaction yet"))?;
+        result.map_err(|_| Error::Closed)?.map_err(Error::Transaction)
     }
 
     /// Flushes the transaction's records and commits it. Fails if any of them failed.

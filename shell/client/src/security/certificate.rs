@@ -40,7 +40,12 @@ impl<'a> Certificate<'a> {
     }
 
     pub fn is_self_signed(&self) -> bool {
-        self.parsed.issuer().as_raw() == self.parsed.subject().as_raw()
+        self.issued(self)
+    }
+
+    /// Whether `other` names this certificate's subject as its issuer. Verifies no signature.
+    pub(super) fn issued(&self, other: &Certificate<'_>) -> bool {
+        self.parsed.subject().as_raw() == other.parsed.issuer().as_raw()
     }
 
     #[deprecated(note = "renamed to `is_self_signed`")]
@@ -130,10 +135,7 @@ pub fn chain(
     let all: Vec<Certificate<'_>> = store.iter().filter_map(Certificate::read).collect();
     let mut last = all.iter().find(|certificate| certificate.parsed.public_key().raw == &**key)?;
     let mut chain = vec![last.der.clone().into_owned()];
-    let signs = |one: &Certificate<'_>, other: &Certificate<'_>| {
-        one.parsed.subject().as_raw() == other.parsed.issuer().as_raw()
-    };
-    while let Some(next) = all.iter().find(|next| signs(next, last) && chain.iter().all(|one| **one != **next.der)) {
+    while let Some(next) = all.iter().find(|next| next.issued(last) && chain.iter().all(|one| **one != **next.der)) {
         chain.push(next.der.clone().into_owned());
         last = next;
     }

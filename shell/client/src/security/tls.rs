@@ -148,52 +148,46 @@ impl ServerCertVerifier for Verifier {
 /// Adds the cause and the fix to a TLS error. One that a retry cannot fix becomes `PermissionDenied`.
 pub fn explain(error: Error) -> Error {
     let Some(found) = error.get_ref().and_then(|inner| inner.downcast_ref::<rustls::Error>()) else { return error };
-    let (kind, why) = match found {
+    let why = match found {
         rustls::Error::InvalidCertificate(CertificateError::Other(why)) => {
             return Error::new(ErrorKind::PermissionDenied, format!("the broker's certificate is rejected: {why}"));
         }
-        rustls::Error::AlertReceived(AlertDescription::CertificateUnknown) => (
-            ErrorKind::PermissionDenied,
+        rustls::Error::AlertReceived(AlertDescription::CertificateUnknown) => {
             "the broker rejected this client's certificate, and its log has the cause. If it does not trust the \
-             issuer, set ssl.keystore.location to a certificate from a CA that it trusts",
-        ),
-        rustls::Error::InvalidCertificate(why) => (
-            ErrorKind::PermissionDenied,
-            match why {
-                // A CA that was regenerated under the same name has a different key.
-                CertificateError::UnknownIssuer | CertificateError::BadSignature => {
-                    "the broker's certificate is not signed by a trusted CA: add its CA to \
-                     ssl.truststore.location"
-                }
-                CertificateError::NotValidForName | CertificateError::NotValidForNameContext { .. } => {
-                    "the broker's certificate is for another host: connect to a name in the certificate, or \
-                     disable host name verification with an empty ssl.endpoint.identification.algorithm"
-                }
-                CertificateError::Expired | CertificateError::ExpiredContext { .. } => {
-                    "the broker's certificate has expired"
-                }
-                _ => "the broker's certificate is not valid",
-            },
-        ),
+             issuer, set ssl.keystore.location to a certificate from a CA that it trusts"
+        }
+        rustls::Error::InvalidCertificate(why) => match why {
+            // A CA that was regenerated under the same name has a different key.
+            CertificateError::UnknownIssuer | CertificateError::BadSignature => {
+                "the broker's certificate is not signed by a trusted CA: add its CA to ssl.truststore.location"
+            }
+            CertificateError::NotValidForName | CertificateError::NotValidForNameContext { .. } => {
+                "the broker's certificate is for another host: connect to a name in the certificate, or \
+                 disable host name verification with an empty ssl.endpoint.identification.algorithm"
+            }
+            CertificateError::Expired | CertificateError::ExpiredContext { .. } => {
+                "the broker's certificate has expired"
+            }
+            _ => "the broker's certificate is not valid",
+        },
         rustls::Error::PeerIncompatible(_)
         | rustls::Error::AlertReceived(
             AlertDescription::ProtocolVersion
             | AlertDescription::HandshakeFailure
             | AlertDescription::InsufficientSecurity,
-        ) => (ErrorKind::PermissionDenied, "the broker supports none of ssl.enabled.protocols and ssl.cipher.suites"),
-        rustls::Error::AlertReceived(AlertDescription::CertificateExpired) => (
-            ErrorKind::PermissionDenied,
-            "this client's certificate has expired: renew the one in ssl.keystore.location",
-        ),
-        rustls::Error::AlertReceived(_) => (
-            ErrorKind::PermissionDenied,
-            "the broker requires a trusted client certificate: set ssl.keystore.location to a certificate from a \
-             CA that it trusts",
-        ),
-        rustls::Error::InvalidMessage(_) => {
-            (ErrorKind::Other, "the listener does not use TLS: set security.protocol to PLAINTEXT or SASL_PLAINTEXT")
+        ) => "the broker supports none of ssl.enabled.protocols and ssl.cipher.suites",
+        rustls::Error::AlertReceived(AlertDescription::CertificateExpired) => {
+            "this client's certificate has expired: renew the one in ssl.keystore.location"
         }
-        _ => (ErrorKind::Other, "TLS error"),
+        rustls::Error::AlertReceived(_) => {
+            "the broker requires a trusted client certificate: set ssl.keystore.location to a certificate from a \
+             CA that it trusts"
+        }
+        rustls::Error::InvalidMessage(_) => {
+            let why = "the listener does not use TLS: set security.protocol to PLAINTEXT or SASL_PLAINTEXT";
+            return Error::other(format!("{why} ({found})"));
+        }
+        _ => return Error::other(format!("TLS error ({found})")),
     };
-    Error::new(kind, format!("{why} ({found})"))
+    Error::new(ErrorKind::PermissionDenied, format!("{why} ({found})"))
 }

@@ -54,11 +54,8 @@ impl ShareConsumer {
             let number = state.engine.commit(now);
             state.commits.insert(number, reply);
         })?;
-        tokio::select! {
-            biased;
-            results = results => results.map_err(|_| Error::Closed),
-            () = self.shared.sleep(self.api_timeout) => Err(Error::TimedOut { problem: self.shared.last_problem() }),
-        }
+        let results = self.shared.within(self.api_timeout, results).await;
+        results.ok_or_else(|| Error::TimedOut { problem: self.shared.last_problem() })?.map_err(|_| Error::Closed)
     }
 
     /// Like [`commit_sync`](Self::commit_sync), without waiting. The

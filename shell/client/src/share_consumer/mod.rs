@@ -207,11 +207,8 @@ impl ShareConsumer {
             closed.await.map_err(|_| Error::Closed)?;
             results.into_values().collect()
         };
-        tokio::select! {
-            biased;
-            result = finished => result,
-            () = self.shared.sleep(timeout) => Err(Error::TimedOut { problem: self.shared.last_problem() }),
-        }
+        let result = self.shared.within(timeout, finished).await;
+        result.unwrap_or_else(|| Err(Error::TimedOut { problem: self.shared.last_problem() }))
     }
 }
 

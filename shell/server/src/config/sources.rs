@@ -72,10 +72,8 @@ pub fn gather(
     environment: &[(String, String)],
 ) -> Result<Gathered, Vec<String>> {
     let mut problems = Vec::new();
-    let mut given = options.config.as_deref().map_or(Ok(Vec::new()), from_file).unwrap_or_else(|problem| {
-        problems.push(problem);
-        Vec::new()
-    });
+    let given = options.config.as_deref().map_or(Ok(Vec::new()), from_file);
+    let mut given = given.map_err(|problem| problems.push(problem)).unwrap_or_default();
     let file = given.clone();
     given.extend(of_image);
     // A variable that a placeholder refers to is a value, not a setting.
@@ -111,14 +109,10 @@ pub fn gather(
     let mut foreign = super::image::take_copied_variables(&mut given);
     foreign.extend(super::image::take_misspelled(&mut given, environment));
     let jaas = security::jaas_file(&given, &overrides, environment);
-    let zookeeper = zookeeper::take(&mut given, &mut overrides, &jaas).unwrap_or_else(|problem| {
-        problems.push(problem);
-        None
-    });
-    let of_listeners = security::take(&mut given, &mut overrides, &jaas).unwrap_or_else(|errors| {
-        problems.extend(errors);
-        ListenerOverrides::default()
-    });
+    let zookeeper = zookeeper::take(&mut given, &mut overrides, &jaas);
+    let zookeeper = zookeeper.map_err(|problem| problems.push(problem)).unwrap_or_default();
+    let of_listeners = security::take(&mut given, &mut overrides, &jaas);
+    let of_listeners = of_listeners.map_err(|errors| problems.extend(errors)).unwrap_or_default();
     problems.extend(plugin_encryption(&given, &overrides));
     // Kafka's configuration files may contain settings of plugins and of older versions.
     given.retain(|given| match ignore_reason(given) {

@@ -2,33 +2,16 @@
 
 use crate::config::Config;
 use crate::runtime::clock::Clock;
+use crate::runtime::startup::start_parameters;
 use crate::security::downgrade::{DowngradeGuard, last_metadata};
 use crate::storage::disk::{LocalDisk, Unclaimed};
 use broker::log::{DynDisk, MemoryDisk};
-use broker::types::NodeId;
-use std::hash::{BuildHasher, RandomState};
 use std::path::Path;
 
 /// One line per directory, step and warning, or why the node would refuse to start. The ids of new directories are examples.
 pub fn describe_startup(config: &Config) -> Result<Vec<String>, String> {
-    let start = broker::Start {
-        disks: config.data_dirs.iter().map(|path| open(path)).collect::<Result<_, _>>()?,
-        settings: config.settings.clone(),
-        shards: 1,
-        has_control_shard: false,
-        seed: RandomState::new().hash_one(()),
-        now: Clock::start().now(),
-        listeners: Vec::new(),
-        peer: None,
-        voters: config.voters.iter().map(|(id, at)| (NodeId(*id), at.host.as_str().into(), at.port)).collect(),
-        join: config.join.iter().map(|at| (at.host.as_str().into(), at.port)).collect(),
-        join_cluster_id: None,
-        loggers: Default::default(),
-        metadata_apart: config.metadata_apart,
-        is_controller_alone: config.is_controller_alone,
-        in_zookeeper: config.zookeeper.is_some().then_some(broker::zookeeper_log::NODE_BYTES_MAX),
-        security: Default::default(),
-    };
+    let disks = config.data_dirs.iter().map(|path| open(path)).collect::<Result<Vec<_>, _>>()?;
+    let start = start_parameters(config, disks, &config.join, Clock::start().now());
     let present: Vec<DynDisk> = start.disks.iter().flatten().cloned().collect();
     if let Some(image) = last_metadata(&present) {
         DowngradeGuard::new(config).check(&image)?;

@@ -11,6 +11,6 @@ mod restored;
 pub(crate) mod server;
 pub(crate) mod shard;
 mod shard_thread;
-mod startup;
+pub(crate) mod startup;
 mod thread_load;
 mod ticker;

@@ -18,8 +18,9 @@ use crate::security::downgrade::{DowngradeGuard, last_metadata, unenforced_acls}
 use crate::storage::disk::{DirectoryLock, LOCK, LocalDisk, Root, Unclaimed};
 use crate::storage::write_back;
 use crate::zookeeper::metadata_store;
+use broker::log::Disk;
 use broker::remote::rehearsal;
-use broker::types::{NodeId, SecurityProtocol, Text};
+use broker::types::{NodeId, Now, SecurityProtocol, Text};
 use broker::{LogFields, Shard};
 use std::hash::{BuildHasher, RandomState};
 use std::io::ErrorKind;
@@ -104,26 +105,18 @@ pub(super) fn prepare(config: &mut Config) -> Result<Prepared, String> {
     }
     broker::takeover::reimport::fence_zookeeper_mode(&present, import)?;
     let start = broker::Start {
-        disks,
-        settings: config.settings.clone(),
         shards,
         has_control_shard: has_control_shard(config),
-        seed: RandomState::new().hash_one(Instant::now()),
-        now: clock.now(),
         listeners: config.bound(&addresses),
         peer: config.peer.as_ref().zip(peer).map(|(listener, address)| listener.bound(address)),
-        voters: config.voters.iter().map(|(id, at)| (NodeId(*id), at.host.as_str().into(), at.port)).collect(),
         join_cluster_id,
-        join: join.iter().map(|at| (at.host.as_str().into(), at.port)).collect(),
         loggers: logging::loggers(),
-        metadata_apart: config.metadata_apart,
-        is_controller_alone: config.is_controller_alone,
-        in_zookeeper: config.zookeeper.is_some().then_some(broker::zookeeper_log::NODE_BYTES_MAX),
         security: broker::Security {
             secret: secret()?,
             validator: Some(Arc::new(DowngradeGuard::new(config))),
             ..config.doors.current().outward.security.clone()
         },
+        ..start_parameters(config, disks, &join, clock.now())
     };
     let layout = broker::remote::Layout::within(budget.portion(broker::types::memory::Pool::Bucket));
     let storage = bucket.clone().map(|bucket| broker::remote::Storage::new(bucket, layout));
@@ -163,6 +156,33 @@ pub(super) fn prepare(config: &mut Config) -> Result<Prepared, String> {
         shards: booted.shards,
         watchdog,
     })
+}
+
+/// The parameters that follow from the configuration, with one shard, no listeners and no security.
+pub(crate) fn start_parameters<D: Disk>(
+    config: &Config,
+    disks: Vec<Result<D, broker::Missing>>,
+    join: &[Address],
+    now: Now,
+) -> broker::Start<D> {
+    broker::Start {
+        disks,
+        settings: config.settings.clone(),
+        shards: 1,
+        has_control_shard: false,
+        seed: RandomState::new().hash_one(Instant::now()),
+        now,
+        listeners: Vec::new(),
+        peer: None,
+        voters: config.voters.iter().map(|(id, at)| (NodeId(*id), at.host.as_str().into(), at.port)).collect(),
+        join: join.iter().map(|at| (at.host.as_str().into(), at.port)).collect(),
+        join_cluster_id: None,
+        loggers: Default::default(),
+        metadata_apart: config.metadata_apart,
+        is_controller_alone: config.is_controller_alone,
+        in_zookeeper: config.zookeeper.is_some().then_some(broker::zookeeper_log::NODE_BYTES_MAX),
+        security: Default::default(),
+    }
 }
 
 fn open_bucket(

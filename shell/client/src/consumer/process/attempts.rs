@@ -56,12 +56,9 @@ impl Attempts<'_, '_> {
 
     /// Turns a panic or a timeout into the end of a sentence.
     async fn guarded<T>(&self, future: impl Future<Output = T>) -> Result<T, String> {
-        tokio::select! {
-            biased;
-            result = panics::catch_async(future) => result.map_err(|panic| format!("panicked: {}", panics::message(&panic))),
-            () = self.consumer.shared.sleep(self.timeout) => {
-                Err(format!("did not finish within max.poll.interval.ms ({} ms)", self.timeout.as_millis()))
-            }
+        match self.consumer.shared.within(self.timeout, panics::catch_async(future)).await {
+            Some(result) => result.map_err(|panic| format!("panicked: {}", panics::message(&panic))),
+            None => Err(format!("did not finish within max.poll.interval.ms ({} ms)", self.timeout.as_millis())),
         }
     }
 }

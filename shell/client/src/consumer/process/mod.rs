@@ -111,14 +111,10 @@ impl Consumer {
                 }
             }
         };
-        tokio::select! {
-            biased;
-            result = commit => result,
-            () = self.shared.sleep(COMMIT_TIMEOUT) => {
-                let cause = self.shared.last_problem().map_or_else(String::new, |problem| format!("; {problem}"));
-                Err(Error::TimedOut { problem: Some(format!("the processed offsets were not committed{cause}")) })
-            }
-        }
+        self.shared.within(COMMIT_TIMEOUT, commit).await.unwrap_or_else(|| {
+            let cause = self.shared.last_problem().map_or_else(String::new, |problem| format!("; {problem}"));
+            Err(Error::TimedOut { problem: Some(format!("the processed offsets were not committed{cause}")) })
+        })
     }
 }
 

@@ -11,11 +11,11 @@ use super::certificate::{self, Certificate};
 use super::jaas::SystemProperties;
 use super::ssl_options::{Checked, Kind, Options, Store};
 use super::trust::algorithms;
+use crate::options::properties::read_at_most;
 use base64ct::{Base64, Encoding};
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::sign::SigningKey;
 use selection::KeySelector;
-use std::io::Read;
 use std::sync::Arc;
 
 const STORE_BYTES_MAX: u64 = 16 << 20;
@@ -161,13 +161,8 @@ impl Store {
     }
 
     fn load(&self) -> Checked<Vec<u8>> {
-        let mut bytes = Vec::new();
-        let read =
-            std::fs::File::open(&self.location).and_then(|file| file.take(STORE_BYTES_MAX + 1).read_to_end(&mut bytes));
-        match read.map_err(|error| error.to_string())? as u64 {
-            ..=STORE_BYTES_MAX => Ok(bytes),
-            _ => Err(format!("it is larger than {STORE_BYTES_MAX} bytes, the limit for a store")),
-        }
+        let bytes = read_at_most(self.location.as_ref(), STORE_BYTES_MAX)?;
+        bytes.ok_or_else(|| format!("it is larger than {STORE_BYTES_MAX} bytes, the limit for a store"))
     }
 }
 

@@ -76,8 +76,7 @@ impl Trust {
         // Path validation has held this name to the constraints of the intermediates only.
         let chain: Vec<_> = sent.iter().chain([der]).filter_map(Certificate::read).collect();
         let trusted = self.trusted.iter().filter_map(Certificate::read);
-        let mut roots =
-            trusted.filter(|ca| chain.iter().any(|one| one.parsed.issuer().as_raw() == ca.parsed.subject().as_raw()));
+        let mut roots = trusted.filter(|ca| chain.iter().any(|one| ca.issued(one)));
         !leaf.has_dns_name() && is_named(name, host.as_ref()) && roots.all(|ca| constraints::permit_subject(&ca, &leaf))
     }
 

@@ -82,11 +82,8 @@ impl Trust {
             ))
         };
         let trusted: Vec<_> = self.trusted.iter().filter_map(Certificate::read).collect();
-        let mut issuers = trusted.iter().chain(chain).filter(|issuer| {
-            chain
-                .iter()
-                .any(|one| !one.is_self_signed() && one.parsed.issuer().as_raw() == issuer.parsed.subject().as_raw())
-        });
+        let is_issuer = |issuer: &Certificate<'_>| chain.iter().any(|one| !one.is_self_signed() && issuer.issued(one));
+        let mut issuers = trusted.iter().chain(chain).filter(|issuer| is_issuer(issuer));
         if let Some(why) = issuers.clone().find_map(|issuer| algorithms::check_key(issuer).err()) {
             return refusal(format!("the key of its CA cannot be used: {why}"));
         }

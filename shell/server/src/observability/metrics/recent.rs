@@ -2,7 +2,7 @@
 //! the shards need only counters.
 
 use super::definition::seconds;
-use super::scrape::Process;
+use super::scrape::{Process, combine_histograms};
 use broker::types::{NodeId, Text};
 use broker::{ApiMetrics, LatencyHistogram, MetricsSnapshot};
 use std::collections::{BTreeMap, VecDeque};
@@ -76,12 +76,7 @@ impl Samples {
         let (_, before) = self.latencies.advance(process.uptime, LATENCY_WINDOW, &latencies);
         for (latency, total) in &mut latencies {
             if let Some(before) = before.get(latency).filter(|before| *before != total) {
-                total.us_sum = total.us_sum.saturating_sub(before.us_sum);
-                total
-                    .buckets
-                    .iter_mut()
-                    .zip(before.buckets)
-                    .for_each(|(now, before)| *now = now.saturating_sub(before));
+                combine_histograms(total, before, u64::saturating_sub);
             }
         }
         Recent { seconds: elapsed.as_secs_f64().max(seconds(1)), increases, latencies }

@@ -14,7 +14,8 @@ use crate::storage::write_back::WriteBack;
 use crate::zookeeper::metadata_store::SessionMetrics;
 use broker::types::{Text, Timestamp};
 use broker::{
-    ApiMetrics, ClusterMetrics, DirectoryMetrics, LeaderMetrics, MetricsSnapshot, PartitionMetrics, TopicMetrics,
+    ApiMetrics, ClusterMetrics, DirectoryMetrics, LatencyHistogram, LeaderMetrics, MetricsSnapshot, PartitionMetrics,
+    TopicMetrics,
 };
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -170,11 +171,13 @@ fn combine(into: &mut ApiMetrics, other: &ApiMetrics, operation: fn(u64, u64) ->
     apply((&mut into.response_bytes, other.response_bytes));
     apply((&mut into.throttled, other.throttled));
     into.versions.iter_mut().zip(other.versions).for_each(apply);
-    let phases = into.phases.iter_mut().zip(&other.phases);
-    for (into, other) in phases.chain([(&mut into.total, &other.total)]) {
-        apply((&mut into.us_sum, other.us_sum));
-        into.buckets.iter_mut().zip(other.buckets).for_each(apply);
-    }
+    into.phases.iter_mut().zip(&other.phases).for_each(|(into, other)| combine_histograms(into, other, operation));
+    combine_histograms(&mut into.total, &other.total, operation);
+}
+
+pub fn combine_histograms(into: &mut LatencyHistogram, other: &LatencyHistogram, operation: fn(u64, u64) -> u64) {
+    into.us_sum = operation(into.us_sum, other.us_sum);
+    into.buckets.iter_mut().zip(other.buckets).for_each(|(into, other)| *into = operation(*into, other));
 }
 
 /// The traffic of the busiest topics, and the sum of the others.
