@@ -2,8 +2,9 @@
 
 use crate::brokers::Brokers;
 use crate::control_shard::start;
-use crate::directories::{create, fetch_from, produce};
-use crate::share_partitions::queue::alter_configs;
+use crate::directories::{create, fetch_from, produce, produce_record};
+use crate::remote_storage::fixture::SMALL_SEGMENTS;
+use crate::share_partitions::queue::{alter_configs, create_topic};
 use log::{Disk, ErrorKind, Fault, Operation};
 use metadata::config::ResourceKind::Topic;
 use types::ErrorCode;
@@ -127,6 +128,28 @@ fn a_follower_whose_checkpoints_fail_does_not_confirm_a_deletion() {
     brokers.disks[2][0].clear_faults();
     brokers.sleep_ms(6000);
     assert_eq!(brokers.take::<DeleteRecordsRequest>(deleter, 2).topics[0].partitions[0].error_code, ErrorCode::NONE);
+}
+
+#[test]
+fn a_tombstone_stays_until_a_checkpoint_records_its_removal() {
+    let mut brokers = start(1);
+    let compacted = [("cleanup.policy", "compact"), ("min.cleanable.dirty.ratio", "0.0001")];
+    let settings = [&compacted[..], &[SMALL_SEGMENTS, ("delete.retention.ms", "1000")]].concat();
+    create_topic(&mut brokers, "t", &[&[1]], &settings);
+    assert!(produce_record(&mut brokers, 1, "t", 0, (Some("deleted"), None)).is_ok());
+    let keeps_tombstone = |brokers: &mut Brokers| {
+        for _ in 0..8 {
+            assert!(produce_record(brokers, 1, "t", 0, (Some("other"), Some(&"v".repeat(600)))).is_ok());
+            brokers.sleep_ms(20_000);
+        }
+        let segments = brokers.disks[0][0].files().into_iter().filter(|(path, _)| path.ends_with(".log"));
+        let mut own = segments.filter(|(path, _)| path.starts_with("t-0/"));
+        own.any(|(_, bytes)| bytes.windows(7).any(|it| it == b"deleted"))
+    };
+    fail_checkpoints(&brokers.disks[0][0]);
+    assert!(keeps_tombstone(&mut brokers), "after a crash, nothing would tell a stale replica that it lacks it");
+    brokers.disks[0][0].clear_faults();
+    assert!(!keeps_tombstone(&mut brokers));
 }
 
 fn delete_first_record() -> DeleteRecordsRequest {
