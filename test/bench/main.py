@@ -1,7 +1,5 @@
 """Entry point of `cargo xtask bench`: runs the selected scenarios against each system in turn."""
 
-from __future__ import annotations
-
 import signal
 import sys
 import time

@@ -3,8 +3,6 @@
 The difference is smaller than the machine's noise, so both clusters are loaded at the same time and suffer it equally.
 """
 
-from __future__ import annotations
-
 from contextlib import ExitStack
 
 from harness import log

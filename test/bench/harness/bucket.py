@@ -1,7 +1,5 @@
 """A MinIO server on loopback, behind a proxy that delays and counts its requests."""
 
-from __future__ import annotations
-
 import contextlib
 import os
 import re

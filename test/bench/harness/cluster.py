@@ -1,7 +1,5 @@
 """The broker processes of one system: starting, stopping and resource usage."""
 
-from __future__ import annotations
-
 import contextlib
 import shutil
 import socket

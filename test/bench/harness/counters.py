@@ -1,7 +1,5 @@
 """Counts the brokers' steps: each thread's CPU time and wake-ups, system calls and fetch requests."""
 
-from __future__ import annotations
-
 import contextlib
 import http.client
 import re

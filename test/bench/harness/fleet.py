@@ -1,7 +1,5 @@
 """Drives the load generator of the `fleet` workload, which keeps its connections from one phase to the next."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """Describes and runs commands of the load generator."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 from collections.abc import Iterator, Mapping

@@ -1,7 +1,5 @@
 """Linux facilities: CPU and memory accounting, core affinity, ports and the page cache."""
 
-from __future__ import annotations
-
 import contextlib
 import functools
 import itertools

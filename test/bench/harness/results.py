@@ -1,7 +1,5 @@
 """Collects samples and formats them as Markdown or JSON."""
 
-from __future__ import annotations
-
 import json
 import random
 import subprocess

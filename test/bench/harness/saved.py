@@ -1,7 +1,5 @@
 """The file of saved results. A run replaces the scenarios that it measures, and keeps the others."""
 
-from __future__ import annotations
-
 import datetime
 import json
 import re
@@ -42,7 +40,7 @@ def saver(options: Options, results: Results) -> Callable[[], None]:
     if not path:
         return lambda: None
     conditions = Conditions(
-        date=datetime.datetime.now(datetime.timezone.utc).date().isoformat(),
+        date=datetime.datetime.now(datetime.UTC).date().isoformat(),
         machine=machine.description(),
         build=options.build or output_of("git", "-C", ROOT, "rev-parse", "--short", "HEAD").strip(),
         kafka=None if options.kafka is None else build.kafka_version(options.kafka),

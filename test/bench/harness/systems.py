@@ -1,7 +1,5 @@
 """How to configure and launch a node of each system under test."""
 
-from __future__ import annotations
-
 import os
 import uuid
 from collections.abc import Mapping

@@ -1,7 +1,5 @@
 """The interface that scenarios use. A trial is one group on a fresh cluster of one system."""
 
-from __future__ import annotations
-
 import math
 import os
 import time

@@ -1,7 +1,5 @@
 """Measures a mirror link beside MirrorMaker 2, from one Kafka broker into one Vltava cluster."""
 
-from __future__ import annotations
-
 import argparse
 import math
 import os

@@ -1,7 +1,5 @@
 """The two ways to copy a topic."""
 
-from __future__ import annotations
-
 import http.client
 import itertools
 import json

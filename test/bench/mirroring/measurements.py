@@ -1,7 +1,5 @@
 """What is measured."""
 
-from __future__ import annotations
-
 import math
 import os
 import time

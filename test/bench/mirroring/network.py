@@ -4,8 +4,6 @@ Packets for FAR leave through a TUN device, and return after a delay with their 
 therefore appears at FAR. Unlike a TCP proxy, this delays acknowledgements too, so socket buffers limit the throughput.
 """
 
-from __future__ import annotations
-
 import fcntl
 import multiprocessing
 import os

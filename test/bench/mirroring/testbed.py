@@ -1,7 +1,5 @@
 """The source, the destination and their clients."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 import time

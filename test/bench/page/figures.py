@@ -1,7 +1,5 @@
 """Looks up saved samples, and withholds those of a system that did not sustain the load."""
 
-from __future__ import annotations
-
 from statistics import median
 from typing import NamedTuple
 

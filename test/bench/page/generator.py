@@ -1,7 +1,5 @@
 """Writes the results in docs/benchmarks.json into docs/benchmarks.md, its chart and the README."""
 
-from __future__ import annotations
-
 import argparse
 import re
 from pathlib import Path

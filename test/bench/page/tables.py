@@ -1,7 +1,5 @@
 """The generated blocks of Markdown, by the name in their markers."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from itertools import product
 

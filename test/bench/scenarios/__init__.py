@@ -1,7 +1,5 @@
 """The catalogue of scenarios, and their selection by name."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import replace
 from fnmatch import fnmatchcase

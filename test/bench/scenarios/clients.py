@@ -1,7 +1,5 @@
 """Vltava's Rust client against three others, each alone on the clients' core."""
 
-from __future__ import annotations
-
 import json
 from functools import partial
 

@@ -1,7 +1,5 @@
 """Three replicas, 200 producers with small batches, 300 partitions and three consumer groups."""
 
-from __future__ import annotations
-
 import os
 import time
 from collections.abc import Callable

@@ -3,8 +3,6 @@
 A partition counts as available once it has acknowledged a record: leaders appear in metadata before their logs exist.
 """
 
-from __future__ import annotations
-
 import time
 from functools import partial
 

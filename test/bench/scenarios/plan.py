@@ -1,7 +1,5 @@
 """Decides which system runs which scenarios, how often, and on which cluster."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import NamedTuple
 

@@ -1,7 +1,5 @@
 """Many idle partitions, large metadata changes, and more writes than a disk takes."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Iterator
 

@@ -1,7 +1,5 @@
 """Producing and consuming as fast as the client can."""
 
-from __future__ import annotations
-
 import json
 from functools import partial
 

@@ -1,7 +1,5 @@
 """Measures how cost and load spread over brokers and shards, with real processes on all available cores."""
 
-from __future__ import annotations
-
 import argparse
 import math
 import os
@@ -67,7 +65,7 @@ def run_trial(trial: Trial, measurement: Measurement, covered: list[Shape]) -> N
     with trial.results.catching(title), trial.running():
         try:
             values = measurement.run(trial)
-        except (BenchError, OSError):
+        except BenchError, OSError:
             trial.cluster.log_warnings()
             raise
         finally:

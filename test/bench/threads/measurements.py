@@ -1,7 +1,5 @@
 """What is measured, each time on a new cluster."""
 
-from __future__ import annotations
-
 import re
 import time
 from collections import Counter

@@ -1,7 +1,5 @@
 """The loads: wide requests at a fixed rate, and compressed batches as fast as the brokers take them."""
 
-from __future__ import annotations
-
 import itertools
 import math
 import random

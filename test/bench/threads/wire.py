@@ -1,7 +1,5 @@
 """Metadata and Produce for one topic. A client library would choose a request's partitions, and retry errors."""
 
-from __future__ import annotations
-
 import gzip
 import io
 import socket

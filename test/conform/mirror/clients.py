@@ -58,7 +58,7 @@ class Site:
         producer.init_transactions(TIMEOUT_SECONDS)
         return producer
 
-    def consumer(self, group: str, properties: Mapping[str, object] | None = None) -> "closing[Consumer]":
+    def consumer(self, group: str, properties: Mapping[str, object] | None = None) -> closing[Consumer]:
         defaults = {"group.id": group, "enable.auto.commit": False, "auto.offset.reset": "earliest", "check.crcs": True}
         return closing(Consumer({**self.properties, **defaults, **(properties or {})}))
 

@@ -31,7 +31,7 @@ def connection_limit(bed: Testbed) -> None:
     copy_through(bed, lambda port: Proxy(port, {}, connections_per_second=4), size=3)
 
 
-def copy_through(bed: Testbed, start: Callable[[int], "Proxy"], size: int = 1) -> None:
+def copy_through(bed: Testbed, start: Callable[[int], Proxy], size: int = 1) -> None:
     source = bed.kafka()
     table = write_table(source)
     proxy = bed.enter_context(start(source.cluster.nodes[0].port))

@@ -47,7 +47,7 @@ class Kubelet:
             if not pod.probes:
                 self.job_log = pod.log()
                 report(path, "Failed" if status else "Succeeded", False)
-        except (AssertionError, OSError):
+        except AssertionError, OSError:
             traceback.print_exc()
         while uid in self.wanted:
             time.sleep(0.5)

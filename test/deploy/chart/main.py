@@ -28,7 +28,7 @@ def check(scenario, kubelet):
     kubelet.directory.mkdir()
     try:
         scenario(release)
-    except (AssertionError, OSError, subprocess.TimeoutExpired):
+    except AssertionError, OSError, subprocess.TimeoutExpired:
         print(f"FAILED {name}: {traceback.format_exc()}", flush=True)
         return False
     finally:
