@@ -47,7 +47,9 @@ def generate():
         return
     shutil.rmtree(SECRETS, ignore_errors=True)
     SECRETS.mkdir(parents=True)
-    for name, issuer in [("ca", None), ("other-ca", None), ("intermediate", "ca"), ("ca-true", "ca")]:
+    # Python's default context rejects a CA without a key usage.
+    issue("ca", None, "basicConstraints=critical,CA:TRUE\nkeyUsage=critical,keyCertSign,cRLSign")
+    for name, issuer in [("other-ca", None), ("intermediate", "ca"), ("ca-true", "ca")]:
         issue(name, issuer, "basicConstraints=critical,CA:TRUE")
     issue("kafka", extensions="subjectAltName=" + ",".join(f"DNS:{host}" for host in HOSTS), key="rsa:2048")
     issue("renewed", extensions="subjectAltName=" + ",".join(f"DNS:{host}" for host in HOSTS))
