@@ -15,8 +15,9 @@ def old_kafka(release: str) -> Path:
 
 def spark_connector() -> Path:
     release = version("pyspark")
-    modules = [f"org.apache.spark:spark-{name}-kafka-0-10_2.12:{release}" for name in ("sql", "token-provider")]
-    libraries = ["org.apache.kafka:kafka-clients:3.4.1", "org.apache.commons:commons-pool2:2.11.1"]
+    modules = [f"org.apache.spark:spark-{name}-kafka-0-10_2.13:{release}" for name in ("sql", "token-provider")]
+    # The versions that this Spark release is built with.
+    libraries = ["org.apache.kafka:kafka-clients:3.9.2", "org.apache.commons:commons-pool2:2.13.1"]
     return install_jars(f"spark-{release}", modules + libraries, "-DexcludeTransitive")
 
 
