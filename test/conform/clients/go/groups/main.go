@@ -84,7 +84,7 @@ func shareGroup(ctx context.Context, admin *kgo.Client) {
 		ResourceType: kmsg.ConfigResourceTypeGroupConfig,
 		ResourceName: group,
 		Configs: []kmsg.IncrementalAlterConfigsRequestResourceConfig{
-			{Name: "share.auto.offset.reset", Value: kmsg.StringPtr("earliest")},
+			{Name: "share.auto.offset.reset", Value: new("earliest")},
 		},
 	}}
 	altered, err := alter.RequestWith(ctx, admin)
