@@ -10,6 +10,8 @@ from pathlib import Path
 from harness import BENCH, CACHE, ROOT, BenchError, log, output_of
 
 KAFKA_VERSION = os.environ.get("BENCH_KAFKA_VERSION", "4.4.0")
+# Kafka depends on the API of SLF4J 1.7, which would ignore this binding.
+LOGGER_ARTIFACTS = ["org.slf4j:slf4j-api:2.0.20", "org.slf4j:slf4j-simple:2.0.20"]
 
 
 def broker() -> str:
@@ -67,7 +69,8 @@ def install_kafka() -> Path:
         log(f"installing Apache Kafka {KAFKA_VERSION} from Maven Central into {jars}")
         partial = Path(f"{jars}.partial")
         properties = [f"-Dkafka.version={KAFKA_VERSION}", f"-DoutputDirectory={partial}"]
-        output_of("mvn", "-q", "-B", "-f", BENCH / "kafka/pom.xml", "dependency:copy-dependencies", *properties)
+        goals = ["validate", "dependency:copy-dependencies"]
+        output_of("mvn", "-q", "-B", "-f", BENCH / "kafka/pom.xml", *goals, *properties)
         partial.rename(jars)
     return jars
 

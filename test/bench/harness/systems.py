@@ -103,9 +103,7 @@ class Floor:
 
 
 def java_binary() -> str:
-    """Prefers a recent JVM to the system's default, so that Kafka is measured at its best."""
-    recent = (str(path) for version in (25, 21) for path in Path("/usr/lib/jvm").glob(f"*-{version}*/bin/java"))
-    return os.environ.get("BENCH_JAVA") or next(recent, "java")
+    return os.environ.get("BENCH_JAVA") or "java"
 
 
 def quorum_settings(node: Node, nodes: list[Node]) -> dict[str, str]:

@@ -1,6 +1,12 @@
 <!-- The jars of the Kafka broker and its tools. The harness sets kafka.version. -->
 <project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
+  <parent>
+    <groupId>vltava</groupId>
+    <artifactId>parent</artifactId>
+    <version>1</version>
+    <relativePath>../../conform/clients/parent-pom.xml</relativePath>
+  </parent>
   <groupId>vltava</groupId>
   <artifactId>bench</artifactId>
   <version>1</version>
@@ -18,12 +24,10 @@
     <dependency>
       <groupId>org.apache.logging.log4j</groupId>
       <artifactId>log4j-core</artifactId>
-      <version>2.25.1</version>
     </dependency>
     <dependency>
       <groupId>org.apache.logging.log4j</groupId>
-      <artifactId>log4j-slf4j-impl</artifactId>
-      <version>2.25.1</version>
+      <artifactId>log4j-slf4j2-impl</artifactId>
     </dependency>
   </dependencies>
 </project>

@@ -2,12 +2,19 @@
 <!-- The Java client and Kafka's own command-line tools, for the suite alone. -->
 <project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
+  <parent>
+    <groupId>vltava</groupId>
+    <artifactId>parent</artifactId>
+    <version>1</version>
+    <relativePath>parent-pom.xml</relativePath>
+  </parent>
   <groupId>vltava.conform</groupId>
   <artifactId>clients</artifactId>
   <version>1</version>
   <packaging>pom</packaging>
   <properties>
     <kafka.version>4.3.1</kafka.version>
+    <netty.version>4.2.22.Final</netty.version>
     <project.build.sourceEncoding>UTF-8</project.build.sourceEncoding>
   </properties>
   <dependencies>
@@ -42,24 +49,28 @@
     <dependency>
       <groupId>org.apache.zookeeper</groupId>
       <artifactId>zookeeper</artifactId>
-      <version>3.9.3</version>
-      <exclusions>
-        <exclusion>
-          <groupId>ch.qos.logback</groupId>
-          <artifactId>*</artifactId>
-        </exclusion>
-      </exclusions>
+      <version>3.10.0</version>
+    </dependency>
+    <!-- ZooKeeper needs these two for TLS. -->
+    <dependency>
+      <groupId>io.netty</groupId>
+      <artifactId>netty-handler</artifactId>
+      <version>${netty.version}</version>
+    </dependency>
+    <dependency>
+      <groupId>io.netty</groupId>
+      <artifactId>netty-transport-classes-epoll</artifactId>
+      <version>${netty.version}</version>
     </dependency>
     <!-- ZooKeeper's server does not start without it, and does not ask for it. -->
     <dependency>
       <groupId>io.dropwizard.metrics</groupId>
       <artifactId>metrics-core</artifactId>
-      <version>4.1.12.1</version>
+      <version>4.2.40</version>
     </dependency>
     <dependency>
       <groupId>org.slf4j</groupId>
       <artifactId>slf4j-nop</artifactId>
-      <version>1.7.36</version>
     </dependency>
   </dependencies>
 </project>

@@ -3,12 +3,12 @@
 from importlib.metadata import version
 from pathlib import Path
 
-from harness.build import KAFKA_VERSION, install_jars
+from harness.build import KAFKA_VERSION, LOGGER_ARTIFACTS, install_jars
 
 
 def old_kafka(release: str) -> Path:
-    # The ZooKeeper client of Kafka 2.2 cannot connect on Java 17.
-    others = ["org.apache.zookeeper:zookeeper:3.5.9", "org.slf4j:slf4j-simple:1.7.30"]
+    # The ZooKeeper client of Kafka 2.2 cannot connect on current Java releases.
+    others = ["org.apache.zookeeper:zookeeper:3.5.9", *LOGGER_ARTIFACTS]
     kafka = f"org.apache.kafka:kafka_2.12:{release}"
     return install_jars(f"old-kafka-{release}", [kafka, *others], "-DexcludeArtifactIds=slf4j-log4j12")
 

@@ -56,7 +56,7 @@ class Kafka:
     name = "Kafka"
 
     def __init__(self):
-        artifacts = [f"org.apache.kafka:kafka_2.13:{KAFKA_RELEASE}", "org.slf4j:slf4j-simple:1.7.36"]
+        artifacts = [f"org.apache.kafka:kafka_2.13:{KAFKA_RELEASE}", *build.LOGGER_ARTIFACTS]
         jars = build.install_jars(f"broker-{KAFKA_RELEASE}", artifacts, "-DexcludeArtifactIds=slf4j-reload4j")
         self.java = ["java", "-Xmx384m", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-cp", f"{jars}/*"]
 

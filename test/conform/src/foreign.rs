@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 const POM: &str = "clients/pom.xml";
+const PARENT_POM: &str = "clients/parent-pom.xml";
 /// 3.9 is the last release line that supports ZooKeeper.
 const KAFKA3_VERSION: &str = "3.9.1";
 const KAFKA40_VERSION: &str = "4.0.1";
@@ -12,7 +13,8 @@ const KAFKA40_VERSION: &str = "4.0.1";
 pub const KAFKA44_VERSION: &str = "4.4.0";
 const FLINK_VERSION: &str = "2.0.0";
 const MINIO_PACKAGE: &str = "clients/minio.txt";
-const SLF4J_VERSION: &str = "1.7.36";
+/// The version in [`PARENT_POM`].
+const SLF4J_VERSION: &str = "2.0.20";
 
 /// The directory of the installed clients.
 fn cache() -> PathBuf {
@@ -41,7 +43,7 @@ pub fn install() -> Result<(), String> {
     let _lock = lock()?;
     kcat()?;
     once("python", &["clients/requirements.txt"], install_python)?;
-    once("jars", &[POM], install_jars)?;
+    once("jars", &[POM, PARENT_POM], install_jars)?;
     let sources = java_sources()?;
     once("classes", &sources.iter().map(String::as_str).collect::<Vec<_>>(), || compile(&sources))
 }
@@ -49,7 +51,7 @@ pub fn install() -> Result<(), String> {
 /// Installs Apache Kafka and its tools alone.
 pub fn install_kafka() -> Result<(), String> {
     let _lock = lock()?;
-    once("jars", &[POM], install_jars)
+    once("jars", &[POM, PARENT_POM], install_jars)
 }
 
 /// Installs a Kafka that supports ZooKeeper, and returns its classpath.
@@ -63,9 +65,12 @@ pub fn install_kafka40() -> Result<String, String> {
     install_version("clients/broker-pom.xml", KAFKA40_VERSION, "")
 }
 
-/// Installs a logging binding that writes to standard error, and returns its jar. Kafka's own jars are installed without one.
-pub fn install_logger() -> Result<PathBuf, String> {
-    install_jar("org.slf4j", "slf4j-simple", SLF4J_VERSION)
+/// Installs a logger that writes to standard error, and returns its classpath. Kafka's own jars are installed without one.
+pub fn install_logger() -> Result<String, String> {
+    // A distribution of Kafka has the API of SLF4J 1.7, which would ignore this binding.
+    let api = install_jar("org.slf4j", "slf4j-api", SLF4J_VERSION)?;
+    let binding = install_jar("org.slf4j", "slf4j-simple", SLF4J_VERSION)?;
+    Ok(format!("{}:{}", api.display(), binding.display()))
 }
 
 /// Installs Confluent's registry client as Flink bundles it, and returns its classpath.
@@ -98,7 +103,7 @@ fn install_version(pom: &str, version: &str, excluded_artifacts: &str) -> Result
     let name = format!("kafka-{version}");
     let jars = cache().join(&name);
     let properties = [format!("-Dkafka.version={version}"), format!("-DexcludeArtifactIds={excluded_artifacts}")];
-    once(&name, &[pom], || copy_jars(pom, &jars, &properties))?;
+    once(&name, &[pom, PARENT_POM], || copy_jars(pom, &jars, &properties))?;
     Ok(format!("{}/*", jars.display()))
 }
 
@@ -226,7 +231,7 @@ fn copy_jars(pom: &str, jars: &Path, properties: &[String]) -> Result<(), String
     run(Command::new("mvn")
         .args(["--quiet", "--batch-mode", "--file"])
         .arg(crate::home().join(pom))
-        .arg("dependency:copy-dependencies")
+        .args(["validate", "dependency:copy-dependencies"])
         .args(properties)
         .arg(format!("-DoutputDirectory={}", jars.display())))
 }

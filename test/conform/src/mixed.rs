@@ -56,7 +56,7 @@ impl Release {
 
     pub fn from_jars(jars: &str) -> Result<Release, String> {
         // SLF4J uses the first binding on the classpath.
-        Ok(Release { classpath: format!("{}:{jars}", foreign::install_logger()?.display()) })
+        Ok(Release { classpath: format!("{}:{jars}", foreign::install_logger()?) })
     }
 
     /// The arguments of `java` that run a class.

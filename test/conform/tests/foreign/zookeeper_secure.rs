@@ -45,8 +45,9 @@ impl ZooKeeper {
         std::fs::create_dir_all(&directory).expect("the directory is writable");
         certificates(&directory);
         let (plain, secure, at) = (free_port(), free_port(), directory.display());
+        // FIPS mode, which is the default, disables DIGEST-MD5.
         let settings = format!(
-            "tickTime=1000\nadmin.enableServer=false\ndataDir={at}/data\n\
+            "tickTime=1000\nadmin.enableServer=false\nfips-mode=false\ndataDir={at}/data\n\
              clientPort={plain}\nclientPortAddress=127.0.0.1\nsecureClientPort={secure}\nsecureClientPortAddress=127.0.0.1\n\
              serverCnxnFactory=org.apache.zookeeper.server.NettyServerCnxnFactory\nssl.clientAuth=none\n\
              ssl.keyStore.location={at}/server.pem\nssl.trustStore.location={at}/ours.pem\n\

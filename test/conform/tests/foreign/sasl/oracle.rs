@@ -95,6 +95,7 @@ fn the_client_section_authenticates_to_zookeeper() {
     );
     site.write("jaas.conf", &sections);
     let settings = "admin.enableServer=false\ndataDir=/etc/kafka/zookeeper\nclientPortAddress=127.0.0.1\nclientPort:9091\n\
+                    fips-mode=false\n\
                     sessionRequireClientSASLAuth=true\nauthProvider.1=org.apache.zookeeper.server.auth.SASLAuthenticationProvider";
     let arguments = ["org.apache.zookeeper.server.ZooKeeperServerMain", &site.write("zoo.cfg", settings)];
     let mut zookeeper = site.spawn("zookeeper", java(&site).args(arguments));
