@@ -135,13 +135,6 @@ key-with-hmac-sha1:
   nodes:
     kafka: {properties: [*node, *tls, ssl.keystore.location=/secrets/kafka-sha1.pem, ssl.key.password=store-s3cret]}
   clients: *certificates
-  differs:
-    reason: Kafka on Java 17 cannot decrypt PBES2 keys, which are valid.
-    start: started
-    client alice: writes
-    client no certificate: writes
-    brokers: 1@kafka:9092
-    data: /var/lib/kafka/data
 
 client-certificates:
   nodes:
