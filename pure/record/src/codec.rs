@@ -112,9 +112,9 @@ fn write_snappy(encoder: &mut snap::raw::Encoder, waiting: &mut Vec<u8>, mut pla
         snappy::write_block(encoder, waiting, out);
         waiting.clear();
     }
-    let blocks = plain.chunks_exact(snappy::BLOCK_BYTES);
-    waiting.extend_from_slice(blocks.remainder());
-    blocks.for_each(|block| snappy::write_block(encoder, block, out));
+    let (blocks, rest) = plain.as_chunks::<{ snappy::BLOCK_BYTES }>();
+    waiting.extend_from_slice(rest);
+    blocks.iter().for_each(|block| snappy::write_block(encoder, block, out));
 }
 
 /// Appends the compressed form of `plain` to `out`.

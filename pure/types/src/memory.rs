@@ -317,7 +317,7 @@ impl Lease {
         };
         let max = self.budget.max(self.pool);
         let grow = |used: usize| used.checked_add(more).filter(|after| *after <= max || used == self.bytes);
-        let Ok(before) = self.budget.account(self.pool).used.fetch_update(Relaxed, Relaxed, grow) else { return false };
+        let Ok(before) = self.budget.account(self.pool).used.try_update(Relaxed, Relaxed, grow) else { return false };
         self.budget.note_change(self.pool, before, before + more);
         self.bytes = bytes;
         true

@@ -26,7 +26,7 @@ pub fn respond(request: &TaggedFields, served: &[(ApiKey, i16, i16)], response: 
 
 /// The known keys in a response, with their lowest and highest versions.
 pub fn read(response: &TaggedFields) -> impl Iterator<Item = (ApiKey, (i16, i16))> {
-    let entries = response.get(TAG).into_iter().flat_map(|list| list.chunks_exact(6));
+    let entries = response.get(TAG).into_iter().flat_map(|list| list.as_chunks::<6>().0);
     entries.filter_map(|entry| {
         let [key, min, max] = [0, 2, 4].map(|at| i16::from_be_bytes([entry[at], entry[at + 1]]));
         Some((ApiKey::from_number(key).filter(|key| !key.is_kafka())?, (min, max)))

@@ -9,6 +9,8 @@ mod offsets_csv;
 mod reference;
 mod usage;
 
+// Cargo would report it as unused; see `Cargo.toml`.
+use anyhow as _;
 use clap::{CommandFactory, Parser, Subcommand};
 use operations::{cluster_snapshot, health, plan, reassign, throttle};
 use std::process::ExitCode;

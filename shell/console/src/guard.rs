@@ -57,7 +57,7 @@ pub fn check_client(options: &Options, peer: IpAddr, request: &Request) -> Resul
     }
     if options.allow_insecure || has_sign_in && options.is_https {
         // A loopback peer that uses another host name is probably a proxy.
-        let direct = Some(peer).filter(|_| is_direct && !may_be_proxy && !LOCAL_PEERS.contains(&peer));
+        let direct = (is_direct && !may_be_proxy && !LOCAL_PEERS.contains(&peer)).then_some(peer);
         return Ok(Location::Remote(direct.or_else(|| options.proxies.forwarded_for(peer, headers))));
     }
     let reason = if has_sign_in { "it does not use HTTPS" } else { "the cluster does not authenticate its users" };

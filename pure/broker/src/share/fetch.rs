@@ -173,7 +173,7 @@ impl Hosted {
             }
             from = scan.offer((state, &mut self.delay), &mut acquisition, offset, slice)?.min(end);
             if from <= offset && !is_delayed(state, &self.delay, scan.now.at, offset) {
-                self.exhausted = Some((offset, end)).filter(|_| !scan.limits.is_spent());
+                self.exhausted = (!scan.limits.is_spent()).then_some((offset, end));
                 break;
             }
         }

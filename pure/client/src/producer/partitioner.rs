@@ -164,13 +164,12 @@ fn murmur2(bytes: &[u8]) -> u32 {
     const SEED: u32 = 0x9747_b28c;
     let length = u32::try_from(bytes.len()).expect("a key is smaller than a request");
     let mut hash = SEED ^ length;
-    let mut words = bytes.chunks_exact(4);
-    for word in &mut words {
-        let mut mixed = u32::from_le_bytes(word.try_into().expect("four bytes each")).wrapping_mul(MIX);
+    let (words, rest) = bytes.as_chunks();
+    for word in words {
+        let mut mixed = u32::from_le_bytes(*word).wrapping_mul(MIX);
         mixed ^= mixed >> 24;
         hash = hash.wrapping_mul(MIX) ^ mixed.wrapping_mul(MIX);
     }
-    let rest = words.remainder();
     if !rest.is_empty() {
         for (place, byte) in rest.iter().enumerate() {
             hash ^= u32::from(*byte) << (8 * place);

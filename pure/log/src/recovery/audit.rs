@@ -303,7 +303,7 @@ fn exact_summary(evidence: Evidence) -> Option<Summary> {
 /// The offset that the log must reach, or 0.
 pub(crate) fn required_end<D: Disk>(recovery: &Recovery<D>, evidence: Evidence) -> Offset {
     // Kafka's checkpoint may be that of an earlier topic with this name.
-    let synced = Some(recovery.recovery_point).filter(|_| evidence.is_only_replica && !evidence.is_takeover);
+    let synced = (evidence.is_only_replica && !evidence.is_takeover).then_some(recovery.recovery_point);
     let end = exact_summary(evidence).map(|summary| summary.end).or(synced.max(evidence.committed_offset));
     end.filter(|end| *end > recovery.start_offset).unwrap_or(Offset::ZERO)
 }

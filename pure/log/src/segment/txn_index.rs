@@ -85,7 +85,8 @@ pub(crate) fn begins_with(entries: &[Aborted], expected: u32) -> bool {
 pub(crate) fn read_all<D: Disk>(dir: PartitionDir<'_, D>, base: Offset) -> Result<(Vec<Aborted>, bool), Error> {
     let path = names::path(dir.path, base, names::TXNINDEX);
     let bytes = if_exists(dir.disk.read_small(&path, BYTES_MAX))?.unwrap_or_default();
-    let mut entries: Vec<Aborted> = bytes.chunks_exact(ENTRY_BYTES).map_while(Aborted::decode).collect();
+    let mut entries: Vec<Aborted> =
+        bytes.as_chunks::<ENTRY_BYTES>().0.iter().map_while(|it| Aborted::decode(it)).collect();
     // A power loss leaves zeros, which decode. Lookups need the markers' offsets to ascend.
     let mut previous = Offset::ZERO;
     entries.retain(|entry| {

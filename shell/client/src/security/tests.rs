@@ -258,6 +258,7 @@ impl Authority {
     /// A server with a certificate for these names, which requires a client certificate if `wants_client`.
     fn acceptor(&self, names: &[&str], wants_client: bool) -> TlsAcceptor {
         let (_, key, certificate) = self.issue(names);
+        #[expect(deprecated, reason = "the provider of `Options::provider`")]
         let provider = Arc::new(rustls::crypto::ring::default_provider());
         let builder = ServerConfig::builder_with_provider(provider.clone()).with_safe_default_protocol_versions();
         let builder = builder.expect("there are versions");
@@ -281,6 +282,7 @@ impl Drop for Authority {
 
 /// A server that presents this certificate without validating it.
 fn acceptor_with(certificate: CertificateDer<'static>, key: PrivateKeyDer<'static>) -> TlsAcceptor {
+    #[expect(deprecated, reason = "the provider of `Options::provider`")]
     let provider = Arc::new(rustls::crypto::ring::default_provider());
     let key = provider.key_provider.load_private_key(key).expect("it is a key");
     let shown = SingleCertAndKey::from(CertifiedKey::new(vec![certificate], key));

@@ -49,6 +49,7 @@ impl Drop for TempDir {
 
 /// Starts a broker with this certificate and one topic.
 async fn broker(certificate: &str, key: &str) -> String {
+    #[expect(deprecated, reason = "the provider of `Options::provider`")]
     let provider = Arc::new(rustls::crypto::ring::default_provider());
     let key = PrivateKeyDer::from_pem_slice(key.as_bytes()).expect("it is a key");
     let key = provider.key_provider.load_private_key(key).expect("its type is known");

@@ -61,7 +61,7 @@ impl Supervisor {
         let here = self.local.positions(&group, None).await?;
         let (mut commits, mut ahead, mut differs) = (Positions::new(), None, false);
         for (name, position, log) in source.iter().filter_map(|(name, it)| Some((name, it, logs.get(name)?))) {
-            let wanted = resumed(Some(position).filter(|_| mode != Mode::Seed), log);
+            let wanted = resumed((mode != Mode::Seed).then_some(position), log);
             let has_moved = earlier.and_then(|it| it.get(name)).is_some_and(|it| it.offset != position.offset);
             match here.get(name) {
                 Some(_) if mode == Mode::Seed => {}

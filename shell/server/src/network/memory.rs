@@ -132,7 +132,7 @@ impl NetworkMemory {
         let ms = |time: Duration| u64::try_from(time.as_millis()).unwrap_or(u64::MAX);
         let now_ms = ms(now.saturating_duration_since(self.started));
         let claim = |due_ms| (due_ms <= now_ms).then(|| now_ms + ms(RELIEF_INTERVAL));
-        self.next_relief_ms.fetch_update(Relaxed, Relaxed, claim).ok()?;
+        self.next_relief_ms.try_update(Relaxed, Relaxed, claim).ok()?;
         let full = CLIENT_POOLS.into_iter().filter(|pool| self.exceeds(*pool, 4));
         Some(full.fold(Pools(self.short.swap(0, Relaxed)), Pools::with))
     }

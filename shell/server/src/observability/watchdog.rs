@@ -59,7 +59,7 @@ impl Watchdog {
     /// Checks periodically, and logs each condition once when it starts and once when it clears.
     pub async fn run(&self) {
         let mut slow = vec![false; self.latencies.len()];
-        for check in 1_u64.. {
+        for check in 1..=u64::MAX {
             sleep(INTERVAL).await;
             let now = Instant::now();
             for (latency, was_slow) in self.latencies.iter().zip(&mut slow) {

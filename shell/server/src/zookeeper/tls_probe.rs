@@ -30,6 +30,7 @@ type Verified<T> = Result<T, rustls::Error>;
 /// Installs the process-wide crypto provider, which only the ZooKeeper client uses. That client offers TLS 1.2 and 1.3,
 /// so versions are selected through their cipher suites.
 pub fn provide(versions: [bool; 2]) -> Result<(), String> {
+    #[expect(deprecated, reason = "the provider of `Options::provider`")]
     let mut provider = ring::default_provider();
     provider.cipher_suites.retain(|suite| match suite {
         SupportedCipherSuite::Tls12(_) => versions[0],
@@ -51,10 +52,12 @@ pub async fn check(
     identity: Option<&Identity>,
     names_are_checked: bool,
 ) -> Result<(), String> {
-    let inner = WebPkiServerVerifier::builder(Arc::new(roots)).build();
+    let provider = CryptoProvider::get_default().expect("`provide` has installed it");
+    let inner = WebPkiServerVerifier::builder_with_provider(Arc::new(roots), provider.clone()).build();
     let inner = inner.map_err(|error| format!("{TRUSTSTORE}: {error}"))?;
     let verifier = Arc::new(Verifier { inner, names_are_checked });
-    let builder = ClientConfig::builder().dangerous().with_custom_certificate_verifier(verifier);
+    let builder = ClientConfig::builder_with_provider(provider.clone()).with_safe_default_protocol_versions();
+    let builder = builder.map_err(|error| error.to_string())?.dangerous().with_custom_certificate_verifier(verifier);
     let config = match identity {
         None => builder.with_no_client_auth(),
         Some(Identity { chain, signer, .. }) => {

@@ -157,7 +157,7 @@ impl Trend {
 }
 
 async fn repeat(site: Site, (name, pause_ms, step): (&str, u64, Step), tally: Tally) {
-    for number in 0.. {
+    for number in 0..=u64::MAX {
         match timeout(STEP_MAX, step(&site, number)).await.unwrap_or_else(|elapsed| Err(elapsed.into())) {
             Ok(()) => tally.add(name, 1),
             Err(error) => {

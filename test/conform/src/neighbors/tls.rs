@@ -9,7 +9,7 @@ use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 use tokio_rustls::rustls::client::Resumption;
-use tokio_rustls::rustls::crypto::ring::default_provider;
+use tokio_rustls::rustls::crypto::ring;
 use tokio_rustls::rustls::{ClientConfig, RootCertStore};
 
 #[derive(Clone)]
@@ -25,7 +25,8 @@ impl Listener {
         std::fs::write(key_store, identity.signing_key.serialize_pem() + &identity.cert.pem())?;
         let mut roots = RootCertStore::empty();
         roots.add(identity.cert.der().clone())?;
-        let builder = ClientConfig::builder_with_provider(Arc::new(default_provider()));
+        #[expect(deprecated, reason = "the provider of `Options::provider`")]
+        let builder = ClientConfig::builder_with_provider(Arc::new(ring::default_provider()));
         let mut config =
             builder.with_safe_default_protocol_versions()?.with_root_certificates(roots).with_no_client_auth();
         // Each connection stands for a separate client.

@@ -139,7 +139,7 @@ impl TieredClient {
             value.resize(8 + usize::try_from(self.rng.below(60)).expect("small"), 0);
             let is_tombstone = place.topic == BACKED_UP && key >= FIRST_DELETED_KEY && self.rng.one_in(2);
             let timestamp = Timestamp(self.now.wall.0 - self.rng.below(100).cast_signed());
-            batch.append(timestamp, Some(&[key]), Some(value.as_slice()).filter(|_| !is_tombstone), &[]);
+            batch.append(timestamp, Some(&[key]), (!is_tombstone).then_some(value.as_slice()), &[]);
         }
         let batch = batch.finish();
         let sent = entries(&batch).into_iter().map(|(.., entry)| entry).collect();

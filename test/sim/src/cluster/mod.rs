@@ -811,9 +811,9 @@ impl Cluster {
         }
         others.iter().for_each(|topic| natures.entry(Text::from_static(topic)).or_default().fleeting = false);
         let mut known: BTreeMap<TopicPartition, BTreeMap<Offset, (NodeId, Stored)>> = BTreeMap::new();
-        for process in 0..self.count() {
+        for (process, running) in world.processes.iter().enumerate().take(self.count()) {
             let nature = |topic: &Text| natures.get(topic).copied().filter(|nature| !nature.fleeting);
-            for (topic_partition, stored) in holdings(&world.processes[process].program.disks, nature) {
+            for (topic_partition, stored) in holdings(&running.program.disks, nature) {
                 let values = known.entry(topic_partition.clone()).or_default();
                 for (offset, here) in &stored {
                     let (first, there) = *values.entry(*offset).or_insert((node(process), *here));
@@ -823,7 +823,7 @@ impl Cluster {
                 }
                 if ![OFFSETS, TRANSACTIONS].iter().chain(others).any(|other| *topic_partition.0 == **other) {
                     let numbered = stored.iter().filter_map(|(offset, stored)| Some((*offset, stored.id?))).collect();
-                    let log_start = checkpointed_start(&world.processes[process].program.disks, &topic_partition);
+                    let log_start = checkpointed_start(&running.program.disks, &topic_partition);
                     oracle.holds((node(process), log_start), &topic_partition, &numbered);
                 }
             }

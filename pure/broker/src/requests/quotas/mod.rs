@@ -281,10 +281,9 @@ impl Tally<'_> {
         let number = number & NUMBER_MAX;
         let add = |before: u64| {
             let kept = if before >> AMOUNT_BITS == number { before & AMOUNT_MAX } else { 0 };
-            Some(number << AMOUNT_BITS | kept.saturating_add(amount).min(AMOUNT_MAX))
+            number << AMOUNT_BITS | kept.saturating_add(amount).min(AMOUNT_MAX)
         };
-        // The closure never returns `None`.
-        let _ = cell.fetch_update(Relaxed, Relaxed, add);
+        cell.update(Relaxed, Relaxed, add);
         self.cells[1].fetch_max(now.0.saturating_add(self.windows.span_us()), Relaxed);
     }
 
@@ -313,9 +312,8 @@ impl Tally<'_> {
 
     /// Adds `us` to the debt, and returns the total.
     fn owe(&self, now: Instant, us: u64) -> u64 {
-        let add = |paid_at: u64| Some(paid_at.max(now.0).saturating_add(us));
-        let before = self.cells[1].fetch_update(Relaxed, Relaxed, add).unwrap_or_default();
-        before.max(now.0).saturating_add(us) - now.0
+        let add = |paid_at: u64| paid_at.max(now.0).saturating_add(us);
+        add(self.cells[1].update(Relaxed, Relaxed, add)) - now.0
     }
 }
 

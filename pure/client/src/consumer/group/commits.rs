@@ -102,8 +102,8 @@ impl Group {
         if self.awaiting_offsets.is_empty() || self.offset_fetch.is_some() {
             return;
         }
-        let member = Some((self.member_id.clone(), self.generation))
-            .filter(|_| self.uses_consumer_protocol() && !self.is_manual);
+        let member =
+            (self.uses_consumer_protocol() && !self.is_manual).then(|| (self.member_id.clone(), self.generation));
         let request = offsets::fetch_request(context.cluster, &self.options.id, member, &self.awaiting_offsets);
         let now = context.now.at;
         self.offset_fetch = Some((context.cluster.call(now, Target::Coordinator(node), request), now));

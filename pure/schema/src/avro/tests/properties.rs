@@ -57,7 +57,7 @@ fn samples(count: u64) -> impl Iterator<Item = (String, Vec<u8>)> {
         let (mut rng, mut body) = (Rng::new(seed), Vec::new());
         let model = Model::new(&mut rng);
         write(&mut rng, &model, &model.root, 12, &mut body)?;
-        Some((model.text(), body)).filter(|_| !matches!(model.root, Shape::Primitive("bytes", _)))
+        (!matches!(model.root, Shape::Primitive("bytes", _))).then(|| (model.text(), body))
     })
 }
 

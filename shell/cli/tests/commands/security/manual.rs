@@ -70,6 +70,7 @@ fn identity_provider(node: &Node) -> String {
     let pem = node.read("first/broker.pem");
     let chain = vec![CertificateDer::from_pem_slice(pem.as_bytes()).expect("a certificate")];
     let key = PrivateKeyDer::from_pem_slice(pem.as_bytes()).expect("a key");
+    #[expect(deprecated, reason = "the provider of `Options::provider`")]
     let tls = rustls::ServerConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()))
         .with_safe_default_protocol_versions()
         .and_then(|builder| builder.with_no_client_auth().with_single_cert(chain, key));

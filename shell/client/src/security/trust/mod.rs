@@ -112,6 +112,7 @@ impl Options {
 
     /// A crypto provider with the configured cipher suites in their order, or with all.
     pub fn provider(&self) -> Arc<CryptoProvider> {
+        #[expect(deprecated, reason = "ring has no post-quantum key exchange, but keeps the client's build small")]
         let mut provider = ring::default_provider();
         let place = |suite: &rustls::SupportedCipherSuite| self.suites.iter().position(|named| *named == name(*suite));
         provider.cipher_suites.retain(|suite| self.suites.is_empty() || place(suite).is_some());

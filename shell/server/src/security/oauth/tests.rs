@@ -113,6 +113,7 @@ fn provider(keys: Vec<Value>, tls: Option<Arc<rustls::ServerConfig>>) -> String 
 fn keys_are_downloaded_and_refreshed_for_an_unknown_key_id() {
     let identity = rcgen::generate_simple_self_signed(["127.0.0.1".to_owned()]).expect("a certificate");
     let private = identity.signing_key.serialize_der().try_into().expect("a key");
+    #[expect(deprecated, reason = "the provider of `Options::provider`")]
     let builder = rustls::ServerConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()));
     let builder = builder.with_safe_default_protocol_versions().expect("ring supports them").with_no_client_auth();
     let tls = Arc::new(builder.with_single_cert(vec![identity.cert.der().clone()], private).expect("they match"));

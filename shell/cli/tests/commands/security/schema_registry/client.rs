@@ -65,6 +65,7 @@ impl Client {
         let certificate = |pem: &str| CertificateDer::from_pem_slice(pem.as_bytes()).expect("a certificate");
         let mut roots = rustls::RootCertStore::empty();
         roots.add(certificate(authority)).expect("a CA");
+        #[expect(deprecated, reason = "the provider of `Options::provider`")]
         let builder = rustls::ClientConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()));
         let builder = builder.with_safe_default_protocol_versions().expect("defaults").with_root_certificates(roots);
         let config = match identity {

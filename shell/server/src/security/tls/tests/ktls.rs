@@ -21,6 +21,7 @@ struct Ends {
 impl Ends {
     /// A client and a server that have just completed their handshake.
     fn connect(version: &'static SupportedProtocolVersion) -> Ends {
+        #[expect(deprecated, reason = "the provider of `Options::provider`")]
         let provider = Arc::new(rustls::crypto::ring::default_provider());
         let CertifiedKey { cert, signing_key } = generate_simple_self_signed(["localhost".to_owned()]).expect("a name");
         let key = PrivateKeyDer::Pkcs8(signing_key.serialize_der().into());
