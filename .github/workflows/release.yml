@@ -20,6 +20,9 @@ jobs:
     runs-on: ${{ matrix.runner }}
     steps:
       - uses: actions/checkout@v5
+      - uses: actions/setup-python@v6
+        with:
+          python-version-file: .python-version
       - run: rustup toolchain install && rustup target add ${{ matrix.target }}
       - name: Check that the tag is the binary's version
         if: github.ref_type == 'tag'
@@ -49,6 +52,9 @@ jobs:
       # .ci/site installs its tools with micromamba. The runner has Docker and Helm.
       - uses: mamba-org/setup-micromamba@v2
       - uses: docker/setup-qemu-action@v3
+      - uses: actions/setup-python@v6
+        with:
+          python-version-file: .python-version
       - run: rustup toolchain install
       - run: packaging/release --binaries target/binaries --image-arch amd64 --image-arch arm64
         env:
@@ -81,6 +87,9 @@ jobs:
         with:
           name: release
           path: target/dist-files
+      - uses: actions/setup-python@v6
+        with:
+          python-version-file: .python-version
       - run: rustup toolchain install
       - run: test/deploy/release/run ${{ matrix.checks }}
 
