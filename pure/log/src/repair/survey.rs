@@ -44,6 +44,8 @@ pub struct Survey {
     pub(super) is_foreign: bool,
     /// They may be an older copy, whose last records were never committed.
     may_be_stale: bool,
+    /// Where the records before the last epoch end, unless a hole follows them.
+    earlier_epochs_end: Option<Offset>,
     pub(super) has_unlocated_damage: bool,
     /// The segments that do not have their listed size when the repair ends, in ascending order.
     pub(super) outdated_sizes: Vec<Offset>,
@@ -172,6 +174,14 @@ impl Survey {
     #[must_use]
     pub fn may_be_stale(&self) -> bool {
         self.may_be_stale
+    }
+
+    /// The first offset of such records. It includes a compaction gap before their epoch, which may have begun anywhere in it.
+    #[must_use]
+    pub fn stale_from(&self) -> Option<Offset> {
+        let (_, start) = *self.epochs().last().filter(|_| self.may_be_stale)?;
+        types::mark!("stale-epoch-follows-a-gap", self.earlier_epochs_end.is_some_and(|end| end < start));
+        Some(self.earlier_epochs_end.map_or(start, |end| end.min(start)))
     }
 
     /// Whether records that must exist are lost at the end.
@@ -558,6 +568,9 @@ impl<D: Disk> Surveyor<'_, D> {
     /// `after` is the end of the previous intact batch of the segment, or its base offset.
     fn note(&mut self, header: &Header, after: Offset) {
         let (base, stored) = (header.base_offset, &self.survey.stored_epochs.known.all);
+        if self.survey.epochs.latest().is_some_and(|epoch| epoch < header.leader_epoch) {
+            self.survey.earlier_epochs_end = (!self.is_open()).then_some(self.survey.end);
+        }
         // Compaction may have removed the first batches of an epoch, or all of them. An election must see the same starts as
         // it would without the damage.
         if let Some(last) = self.recent.last().filter(|it| it.leader_epoch < header.leader_epoch && !self.is_open())

@@ -195,11 +195,9 @@ impl Replicas {
         };
         let mut damage: Vec<_> = survey.damage().collect();
         // Uncommitted records must not pass for committed ones that the other logs contradict.
-        if let Some((_, start)) =
-            survey.epochs().last().filter(|_| survey.may_be_stale() && context.image.compares_logs(state))
-        {
-            let doubted = damage.split_off(damage.partition_point(|hole| hole.end < *start));
-            damage.extend(doubted.first().zip(doubted.last()).map(|(first, last)| first.start.min(*start)..last.end));
+        if let Some(start) = survey.stale_from().filter(|_| context.image.compares_logs(state)) {
+            let doubted = damage.split_off(damage.partition_point(|hole| hole.end < start));
+            damage.extend(doubted.first().zip(doubted.last()).map(|(first, last)| first.start.min(start)..last.end));
         }
         let (start_offset, end_offset, epochs) = (
             if repair.is_some_and(Repair::is_start_in_doubt) { Offset::ZERO } else { survey.start_offset() },

@@ -378,6 +378,18 @@ fn a_survey_takes_the_epochs_within_a_compaction_gap_from_the_checkpoint() {
 }
 
 #[test]
+fn an_unconfirmed_last_epoch_is_doubted_from_the_compaction_gap_before_it() {
+    let epochs = [0, 0, 0, 1, 1, 1, 1];
+    let written = Checkpoint::of(&written(&epochs).log, false);
+    let evidence = Evidence { is_only_replica: false, committed_offset: Some(Offset(7)), ..written.evidence };
+    let checkpoint = Checkpoint { evidence, ..written };
+    let mut files = thinned(flipped(&epochs, &[(6, VALUE, 1)]), FIRST, &[0, 1, 5, 6]);
+    files.remove(EPOCH_CHECKPOINT).unwrap();
+    let survey = step_with((&checkpoint, Trust::Killed), &disk_with(&files), 1, Action::Survey);
+    assert_eq!((survey.epochs().last(), survey.stale_from()), (Some(&(LeaderEpoch(1), Offset(5))), Some(Offset(2))));
+}
+
+#[test]
 fn a_source_shows_that_the_base_offset_behind_an_illegible_header_was_raised() {
     let source = written(&[0; 6]);
     // Offset 4 becomes 260, and no later batch contradicts it.
