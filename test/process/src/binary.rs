@@ -16,11 +16,9 @@ pub fn binary() -> PathBuf {
 pub fn build_directory() -> PathBuf {
     let mut path = std::env::current_exe().expect("a running executable has a path");
     path.pop();
-    // Test executables are one level deeper.
-    if path.ends_with("deps") {
-        path.pop();
-    }
-    path
+    // Test executables are in `build/PACKAGE/HASH/out`.
+    let depth = if path.ends_with("out") { 4 } else { 0 };
+    path.ancestors().nth(depth).unwrap_or(&path).to_owned()
 }
 
 /// A command for the binary under test, without the settings of this environment.
