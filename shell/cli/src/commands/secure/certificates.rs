@@ -2,6 +2,7 @@
 
 use rcgen::{
     BasicConstraints, CertificateParams, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair, KeyUsagePurpose,
+    PKCS_ECDSA_P256_SHA256,
 };
 use std::net::IpAddr;
 use std::path::Path;
@@ -24,7 +25,7 @@ impl Authority {
         params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
         params.key_usages =
             vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign, KeyUsagePurpose::DigitalSignature];
-        let key = KeyPair::generate().map_err(failed)?;
+        let key = KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256).map_err(failed)?;
         Ok(Authority { certificate: params.self_signed(&key).map_err(failed)?.pem(), key: key.serialize_pem() })
     }
 
@@ -40,7 +41,7 @@ impl Authority {
         let mut params = params(hosts.to_vec(), hosts.first().map_or("vltava", String::as_str))?;
         params.use_authority_key_identifier_extension = true;
         params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth, ExtendedKeyUsagePurpose::ClientAuth];
-        let key = KeyPair::generate().map_err(failed)?;
+        let key = KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256).map_err(failed)?;
         Ok(key.serialize_pem() + &params.signed_by(&key, &issuer).map_err(failed)?.pem())
     }
 }
@@ -84,4 +85,18 @@ fn params(hosts: Vec<String>, common_name: &str) -> Result<CertificateParams, Cl
 
 fn failed(error: impl std::fmt::Display) -> CliError {
     CliError::failed(format!("cannot create a certificate: {error}"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The library's default is P-384, whose handshakes cost more.
+    #[test]
+    fn keys_use_p256() {
+        let authority = Authority::generate().expect("a CA");
+        for pem in [&authority.issue(&["localhost".to_owned()]).expect("a certificate"), &authority.key] {
+            assert_eq!(KeyPair::from_pem(pem).expect("a key").algorithm(), &PKCS_ECDSA_P256_SHA256);
+        }
+    }
 }

@@ -70,7 +70,8 @@ fn denying_store() -> String {
 
 #[test]
 fn no_planted_secret_or_record_is_in_the_bundle() {
-    let (mut node, signer) = (Node::new(), rcgen::KeyPair::generate().expect("a key"));
+    let (mut node, signer) =
+        (Node::new(), rcgen::KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).expect("a key"));
     let certified = rcgen::generate_simple_self_signed(["localhost".to_owned()]).expect("a certificate");
     let (pem_key, pem_chain) = (certified.signing_key.serialize_pem(), certified.cert.pem());
     node.write("keys.json", &key_set(&signer));

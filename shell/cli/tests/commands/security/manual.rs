@@ -74,7 +74,10 @@ fn identity_provider(node: &Node) -> String {
     let tls = rustls::ServerConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()))
         .with_safe_default_protocol_versions()
         .and_then(|builder| builder.with_no_client_auth().with_single_cert(chain, key));
-    let (tls, signer) = (Arc::new(tls.expect("they match")), rcgen::KeyPair::generate().expect("a key"));
+    let (tls, signer) = (
+        Arc::new(tls.expect("they match")),
+        rcgen::KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).expect("a key"),
+    );
     let [x, y] = [1..33, 33..65].map(|half| Base64UrlUnpadded::encode_string(&signer.public_key_raw()[half]));
     let body = serde_json::json!({ "keys": [{ "kty": "EC", "crv": "P-256", "kid": "a", "x": x, "y": y }] }).to_string();
     let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");

@@ -8,7 +8,7 @@ use std::time::SystemTime;
 
 /// A signing key and its public JWK.
 fn key(name: &str) -> (EncodingKey, Value) {
-    let pair = KeyPair::generate().expect("a key");
+    let pair = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).expect("a key");
     // An uncompressed curve point: the byte 4, then x and y.
     let point = pair.der_bytes();
     let half = |at: usize| Base64UrlUnpadded::encode_string(&point[1 + 32 * at..33 + 32 * at]);

@@ -151,7 +151,7 @@ fn without_sign_in_the_principal_is_anonymous() {
 
 #[test]
 fn the_principal_of_a_token_is_its_configured_claim() {
-    let (provider, key) = (Node::new(), KeyPair::generate().expect("a key"));
+    let (provider, key) = (Node::new(), KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).expect("a key"));
     provider.write("keys.json", &key_set(&key));
     let (_node, local) = start_with_orders(&format!(
         "sasl.enabled.mechanisms=PLAIN,OAUTHBEARER\nsasl.oauthbearer.jwks.endpoint.url=file://{}/keys.json\n\

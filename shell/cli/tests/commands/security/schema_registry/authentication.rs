@@ -123,7 +123,7 @@ fn passwords_without_tls_beyond_loopback_need_the_opt_in() {
 
 #[test]
 fn a_bearer_token_is_validated_as_on_the_listener() {
-    let (provider, key) = (Node::new(), rcgen::KeyPair::generate().expect("a key"));
+    let (provider, key) = (Node::new(), rcgen::KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).expect("a key"));
     provider.write("keys.json", &key_set(&key));
     let oauth = format!(
         "sasl.enabled.mechanisms=PLAIN,OAUTHBEARER\nsasl.oauthbearer.jwks.endpoint.url=file://{}/keys.json\n\

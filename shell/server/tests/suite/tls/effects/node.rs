@@ -46,7 +46,8 @@ impl Node {
     }
 
     fn launch(authority: Authority, settings: &str, options: Options) -> Result<Node, String> {
-        let (broker, token_key) = (Broker { server: None, authority }, KeyPair::generate().expect("a key"));
+        let (broker, token_key) =
+            (Broker { server: None, authority }, KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).expect("a key"));
         let mut node =
             Node { broker, token_key, settings: settings.to_owned(), admin: OnceCell::new(), last_id: Cell::new(1) };
         node.write_files();
@@ -92,7 +93,10 @@ impl Node {
             );
         }
         self.write("localhost.jks", include_bytes!("../stores/localhost.jks"));
-        for (file, key) in [("keys.json", &self.token_key), ("next-keys.json", &KeyPair::generate().expect("a key"))] {
+        for (file, key) in [
+            ("keys.json", &self.token_key),
+            ("next-keys.json", &KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).expect("a key")),
+        ] {
             let [x, y] = [1, 33].map(|at| Base64UrlUnpadded::encode_string(&key.der_bytes()[at..at + 32]));
             self.write(file, json!({ "keys": [{ "kty": "EC", "crv": "P-256", "x": x, "y": y }] }).to_string());
         }
