@@ -86,12 +86,6 @@ fn both_agree_on_headers() {
         assert_eq!(key.request_header_version(version), theirs.request_header_version(version), "{key} {version}");
         assert_eq!(key.response_header_version(version), theirs.response_header_version(version), "{key} {version}");
     });
-    let newer = [
-        ApiKey::StreamsGroupHeartbeat,
-        ApiKey::StreamsGroupDescribe,
-        ApiKey::StreamsGroupTopologyDescriptionUpdate,
-        ApiKey::UnregisterController,
-    ];
-    assert_eq!(missing, BTreeSet::from(newer));
+    assert_eq!(missing, BTreeSet::new());
     assert!(versions > 280, "the other side knows {versions} versions");
 }
