@@ -16,6 +16,7 @@ use x509_parser::objects::{oid_registry, oid2sn};
 use x509_parser::oid_registry::Oid;
 use x509_parser::public_key::PublicKey;
 
+#[cfg_attr(not(feature = "p521"), expect(deprecated, reason = "the provider of `Options::provider`"))]
 pub fn verification() -> WebPkiSupportedAlgorithms {
     widest::default_provider().signature_verification_algorithms
 }
