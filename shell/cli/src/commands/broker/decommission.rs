@@ -130,8 +130,9 @@ async fn follow(session: &Session, node: NodeId, total: usize) -> Result<bool, C
     let (bar, mut polls, mut blocked_polls) = (session.bar(Some(total as u64), Unit::Items), 0_u32, 0);
     loop {
         tokio::time::sleep(POLL).await;
-        let plan = plan::fetch(session).await?;
+        // In the other order, a broker that is unregistered in between would pass for a running controller.
         let roster = session.request("describing the cluster", session.client.describe_cluster()).await?;
+        let plan = plan::fetch(session).await?;
         let registered = roster.brokers.iter().find(|it| it.broker.node == node);
         if !bar.is_hidden() && polls.is_multiple_of(PROGRESS_EVERY) {
             bar.set_position(total.saturating_sub(replica_count(session, node).await?) as u64);
