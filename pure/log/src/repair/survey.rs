@@ -44,7 +44,7 @@ pub struct Survey {
     pub(super) is_foreign: bool,
     /// They may be an older copy, whose last records were never committed.
     may_be_stale: bool,
-    /// Where the records before the last epoch end, unless a hole follows them.
+    /// Where the intact or damaged records before the last epoch end.
     earlier_epochs_end: Option<Offset>,
     pub(super) has_unlocated_damage: bool,
     /// The segments that do not have their listed size when the repair ends, in ascending order.
@@ -569,7 +569,8 @@ impl<D: Disk> Surveyor<'_, D> {
     fn note(&mut self, header: &Header, after: Offset) {
         let (base, stored) = (header.base_offset, &self.survey.stored_epochs.known.all);
         if self.survey.epochs.latest().is_some_and(|epoch| epoch < header.leader_epoch) {
-            self.survey.earlier_epochs_end = (!self.is_open()).then_some(self.survey.end);
+            let hole = self.survey.holes.last().filter(|hole| hole.anchor.is_none());
+            self.survey.earlier_epochs_end = Some(hole.map_or(self.survey.end, |hole| hole.offsets.end.min(base)));
         }
         // Compaction may have removed the first batches of an epoch, or all of them. An election must see the same starts as
         // it would without the damage.

@@ -379,14 +379,21 @@ fn a_survey_takes_the_epochs_within_a_compaction_gap_from_the_checkpoint() {
 
 #[test]
 fn an_unconfirmed_last_epoch_is_doubted_from_the_compaction_gap_before_it() {
-    let epochs = [0, 0, 0, 1, 1, 1, 1];
+    let epochs = [&[0; 12][..], &[1; 4]].concat();
     let written = Checkpoint::of(&written(&epochs).log, false);
-    let evidence = Evidence { is_only_replica: false, committed_offset: Some(Offset(7)), ..written.evidence };
-    let checkpoint = Checkpoint { evidence, ..written };
-    let mut files = thinned(flipped(&epochs, &[(6, VALUE, 1)]), FIRST, &[0, 1, 5, 6]);
-    files.remove(EPOCH_CHECKPOINT).unwrap();
-    let survey = step_with((&checkpoint, Trust::Killed), &disk_with(&files), 1, Action::Survey);
-    assert_eq!((survey.epochs().last(), survey.stale_from()), (Some(&(LeaderEpoch(1), Offset(5))), Some(Offset(2))));
+    let evidence = Evidence { is_only_replica: false, committed_offset: Some(Offset(16)), ..written.evidence };
+    let (checkpoint, second) = (Checkpoint { evidence, ..written }, "t-0/00000000000000000011.log");
+    // The gap follows an intact batch, or a damaged one at the end of the previous segment.
+    for flips in [&[][..], &[(10, VALUE, 1)]] {
+        let mut files = thinned(flipped(&epochs, flips), second, &[3, 4]);
+        let segment = files.get_mut(second).unwrap();
+        let last_value = batch_bytes(segment) + VALUE;
+        segment[last_value] ^= 1;
+        files.remove(EPOCH_CHECKPOINT).unwrap();
+        let survey = step_with((&checkpoint, Trust::Killed), &disk_with(&files), 1, Action::Survey);
+        assert_eq!(survey.epochs().last(), Some(&(LeaderEpoch(1), Offset(14))));
+        assert_eq!(survey.stale_from(), Some(Offset(11)), "{flips:?}");
+    }
 }
 
 #[test]
