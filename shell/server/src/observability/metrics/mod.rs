@@ -72,11 +72,12 @@ struct Lines<'a> {
 impl fmt::Write for Lines<'_> {
     fn write_str(&mut self, text: &str) -> fmt::Result {
         self.line.push_str(text);
-        if text.ends_with('\n') {
+        // The encoder flushes its buffer in the middle of lines.
+        if let Some(end) = self.line.rfind('\n') {
             // Prometheus's classic text format has no such type. Both formats take a metric without one for untyped.
             let is_kept = |line: &&str| !(line.starts_with("# TYPE ") && line.ends_with(" unknown\n"));
-            self.line.split_inclusive('\n').filter(is_kept).try_for_each(&mut self.visit)?;
-            self.line.clear();
+            self.line[..=end].split_inclusive('\n').filter(is_kept).try_for_each(&mut self.visit)?;
+            self.line.drain(..=end);
         }
         Ok(())
     }

@@ -329,3 +329,18 @@ fn row(metric: &Metric) -> String {
     let mbean = metric.mbean.map(|mbean| format!("`{mbean}`")).unwrap_or_default();
     format!("| `{name}{suffix}` | {} | {} | {help}{alias} | {mbean} |\n", kind.as_str(), labels.join(", "))
 }
+
+#[test]
+fn complete_lines_are_passed_on_although_a_write_ends_within_a_line() {
+    let mut visited = Vec::new();
+    let mut visit = |line: &str| {
+        visited.push(line.to_owned());
+        Ok(())
+    };
+    let mut lines = Lines { line: String::new(), visit: &mut visit };
+    for text in ["a 1\nb", " 2\nc"] {
+        fmt::Write::write_str(&mut lines, text).expect("the visitor does not fail");
+    }
+    assert_eq!(lines.line, "c");
+    assert_eq!(visited, ["a 1\n", "b 2\n"]);
+}
