@@ -19,7 +19,7 @@ use crate::recovery::tail;
 use crate::segment::index::Index;
 use crate::segment::scan::{Found, Scan, Stop};
 use crate::segment::{PartitionDir, Segment, first_batch, gaps, log_path, txn_index};
-use crate::{Disk, DiskFile, Error, Log, Open, Recovery, Report, Span, Trust, has_legacy_messages, kafka};
+use crate::{Disk, DiskFile, Error, Log, Open, Recovery, Report, Span, Summary, Trust, has_legacy_messages, kafka};
 use record::Invalid;
 use types::{Offset, Timestamp};
 
@@ -77,7 +77,7 @@ impl<'a, D: Disk> Loader<'a, D> {
             };
             if !complete {
                 // The next segment is gone, and no longer confirms where this one ends.
-                self.check_last_base_offset(*base, None, None)?;
+                self.check_last_base_offset(&current.segment, None, None)?;
             }
             let Current { mut segment, indexes, later, .. } = current;
             if complete && !later.is_empty() {
@@ -173,7 +173,7 @@ impl<'a, D: Disk> Loader<'a, D> {
         }
         self.check_last_entry(current)?;
         let flaw = self.scan_tail(current)?;
-        self.check_last_base_offset(current.segment.base, next, flaw.as_ref())?;
+        self.check_last_base_offset(&current.segment, next, flaw.as_ref())?;
         if let Some(why) = flaw {
             if self.is_preallocated(current)? {
                 current.file.truncate(u64::from(current.segment.bytes))?;
@@ -193,12 +193,23 @@ impl<'a, D: Disk> Loader<'a, D> {
     }
 
     /// No checksum covers a base offset, and no batch follows the last one of a segment. A wrong one would win elections.
-    fn check_last_base_offset(&self, base: Offset, next: Option<Offset>, flaw: Option<&Invalid>) -> Result<(), Error> {
-        let end = self.log.end;
+    fn check_last_base_offset(
+        &self,
+        segment: &Segment<D::File>,
+        next: Option<Offset>,
+        flaw: Option<&Invalid>,
+    ) -> Result<(), Error> {
+        let (base, end) = (segment.base, self.log.end);
+        // A raised batch can reach the end offset of the batches that are lost behind it.
+        let is_whole = |summary: Summary| summary.active != base || summary.active_bytes <= segment.bytes;
         let is_confirmed = match next {
             Some(next) => end <= next && !self.audit.is_short(base),
-            None => self.audit.summary().is_some_and(|summary| summary.end == end),
+            None => self.audit.summary().is_some_and(|summary| summary.end == end && is_whole(summary)),
         };
+        types::mark!(
+            "raised-batch-reaches-checkpointed-end",
+            self.audit.summary().is_some_and(|it| it.end == end && !is_whole(it)) && self.behind_gap.is_some()
+        );
         let overlaps = next.is_some_and(|next| end > next) || matches!(flaw, Some(Invalid::BadOffsets { .. }));
         let is_certain = overlaps && base < self.audit.required_end;
         types::mark!("raised-base-offset-of-synced-records", is_certain && self.behind_gap.is_some());

@@ -119,6 +119,18 @@ fn a_raised_base_offset_at_the_end_of_a_torn_sealed_segment_fails_recovery() {
 }
 
 #[test]
+fn a_raised_base_offset_is_not_confirmed_by_an_end_offset_that_it_happens_to_reach() {
+    // Offset 4 becomes 6. The checkpoint ends at 7, or the next segment begins later.
+    for (checkpointed, count) in [(7, 9), (0, 14)] {
+        let summary = Checkpoint::of(&written(&vec![0; checkpointed]).log, false).evidence.summary;
+        let checkpoint = Checkpoint { evidence: Evidence { summary, ..checkpoint().evidence }, ..checkpoint() };
+        let disk = disk_with(&flipped(&vec![0; count], &[(4, BASE_OFFSET, 2), (5, MAGIC, 1)]));
+        let recovered = checkpoint.recover(&disk, config(), Trust::PowerLost).map(|(log, _)| log.end_offset());
+        assert!(recovered.as_ref().is_err_and(|it| it.to_string().contains("leaves a gap")), "{count}: {recovered:?}");
+    }
+}
+
+#[test]
 fn a_raised_base_offset_beside_other_damage_does_not_move_the_end_offset() {
     let check = |flips: &[Flip], expected: &str| assert_eq!(surveyed(&flipped(&[0; 8], flips), 0), expected);
     check(&[(6, MAGIC, 1), (7, BASE_OFFSET - 2, 1)], "end 6 in epoch 0, holes []");
