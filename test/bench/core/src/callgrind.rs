@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::process::{Command, Stdio};
 
-const COUNTED: &str = "broker::shard::Shard::handle";
+const COUNTED: &str = "<broker::shard::Shard>::handle";
 const LABELLER: &str = "vltava_bench_core::callgrind::count_for";
 /// Set in the process that runs under Callgrind.
 const IS_PROFILED: &str = "VLTAVA_CALLGRIND";
