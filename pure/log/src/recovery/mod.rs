@@ -20,8 +20,8 @@
 //! 2. `audit` compares names and sizes with the list, and the tables in `cases` give each segment its verdict.
 //! 3. `loader` finds where each segment ends. It scans only what the verdict and [`Trust`] leave in doubt; `inspection` reads the
 //!    suspect segments completely. Before and after it, `symptoms` looks for losses of the log as a whole.
-//! 4. `rebuild` checks the derived files against the summary, and `replay` restores the producers. If the wrong leader epoch is that
-//!    of a batch, not that of the file, recovery fails (`find_wrong_epoch`).
+//! 4. `leader_epochs` decides whether a batch or the epoch checkpoint is wrong where they differ. `rebuild` checks the indexes
+//!    against the summary, and `replay` restores the producers.
 //! 5. After a kill, `verify` checks the checksums of the unsynced records while the log already serves.
 //!
 //! # Example
@@ -50,6 +50,7 @@ pub(crate) mod audit;
 mod cases;
 pub(crate) mod index_check;
 mod inspection;
+mod leader_epochs;
 pub(crate) mod leftovers;
 pub(crate) mod loader;
 mod rebuild;
@@ -62,8 +63,6 @@ pub(crate) mod verify;
 
 use crate::discard::Permit;
 use crate::epochs::Epochs;
-use crate::segment::list::Digest;
-use crate::segment::scan::Found;
 use crate::segment::{PartitionDir, log_path, order, rewritten};
 use crate::state::Verification;
 use crate::{
@@ -75,7 +74,6 @@ use cases::{Certainty, Verdict};
 use leftovers::Contents;
 use loader::Loader;
 use std::collections::BTreeSet;
-use std::ops::Range;
 use std::sync::Arc;
 use symptoms::Examination;
 use types::{LeaderEpoch, Now, Offset};
@@ -118,8 +116,6 @@ pub struct Report {
     pub notes: Vec<String>,
 }
 
-/// A larger leader epoch checkpoint is invalid.
-const EPOCHS_BYTES_MAX: usize = 16 << 20;
 const METADATA_BYTES_MAX: usize = 4096;
 
 impl<D: Disk> Recovery<D> {
@@ -293,65 +289,6 @@ impl<D: Disk> Recovery<D> {
         if is_wrong { self.rebuild_epochs(log, audit, stored.is_some()) } else { Ok(()) }
     }
 
-    /// Fails if the batches, which replace the checkpoint, may be what is damaged.
-    fn rebuild_epochs(&self, log: &mut Log<D>, audit: &Audit, had_checkpoint: bool) -> Result<(), Error> {
-        // The digests are current after a clean shutdown. A repair ignores the segments below the log start offset.
-        let digest_of = audit.digests(self, &Epochs::default());
-        let is_checked = |base| {
-            let is_retained = audit.list.get(base).is_some_and(|listed| listed.end > self.start_offset);
-            audit.is_repairable() && audit.certainty == Certainty::Exact && is_retained
-        };
-        let expected = |base| if is_checked(base) { digest_of(base) } else { Digest::default() };
-        let rebuilt = log.rebuild_epochs(expected, audit.is_repairable())?;
-        if log.doubts(&rebuilt, audit, self.trust, had_checkpoint) {
-            let what = "the leader epochs of this or a later segment differ from the last checkpoint";
-            return Err(audit::loss(self.partition_dir(), log.segments[0].base, 0, what));
-        }
-        Ok(())
-    }
-
-    /// No checksum covers the leader epoch of a batch, and a wrong one would win elections. An epoch is written to
-    /// `leader-epoch-checkpoint` before its records, and to the segment list about a second after their first commit. If both may be
-    /// outdated, only the next batch and the partition's `current` epoch can contradict it.
-    fn find_wrong_epoch(
-        &self,
-        log: &mut Log<D>,
-        audit: &Audit,
-        stored: Option<&Epochs>,
-        current: Option<LeaderEpoch>,
-    ) -> Result<Option<(LeaderEpoch, Offset)>, Error> {
-        let mut new = Vec::from_iter(log.epochs.without(stored.unwrap_or(&Epochs::default())));
-        if !audit.is_repairable() {
-            // Only what is certain counts, because no repair follows.
-            let known = stored.zip(audit.summary()).filter(|(stored, summary)| summary.confirms(stored));
-            new.retain(|(epoch, start)| {
-                known.is_some_and(|(stored, it)| {
-                    Some(*epoch) > stored.latest() && *start < it.end.min(audit.required_end)
-                })
-            });
-            return Ok(new.first().copied());
-        }
-        if let Some(stored) = stored.filter(|_| self.trust != Trust::PowerLost) {
-            return Ok(new.into_iter().find(|(epoch, _)| Some(*epoch) > stored.latest()));
-        }
-        let own_epochs_from = audit.summary().map_or(log.end, |summary| summary.own_epochs_from);
-        if let Some((known, end)) = audit.confirmed_epochs(self.trust, stored.unwrap_or(&Epochs::default()))
-            && let Some(wrong) = log.find_moved_epoch_start(&known, own_epochs_from..end, audit.required_end)?
-        {
-            types::mark!("listed-epochs-contradict-a-batch", stored != Some(&known));
-            return Ok(Some(wrong));
-        }
-        let summary = audit.summary().filter(|it| it.end <= log.end && it.confirms(&log.epochs));
-        for (epoch, start) in new.into_iter().filter(|(_, start)| summary.is_none_or(|it| it.end <= *start)) {
-            let Some((_, first)) = log.seek(start)? else { continue };
-            let next = log.seek(first.header.next_offset())?.map(|(_, next)| next.header.leader_epoch);
-            if [next, current].into_iter().flatten().any(|later| later < epoch) {
-                return Ok(Some((epoch, start)));
-            }
-        }
-        Ok(None)
-    }
-
     /// Writes the leader epochs, topic id and indexes where their files differ from the recovered log.
     fn write_derived_files(&self, log: &mut Log<D>, stored_epochs: &Epochs) -> Result<(), Error> {
         log.drop_epochs_from(log.end);
@@ -463,15 +400,6 @@ impl<D: Disk> Recovery<D> {
         Ok(())
     }
 
-    /// The leader epoch checkpoint, if it exists and is valid.
-    pub(crate) fn load_epochs(&self, contents: &Contents) -> Result<Option<Epochs>, Error> {
-        if !contents.has_epochs {
-            return Ok(None);
-        }
-        let path = format!("{}/{}", self.identity.folder, names::LEADER_EPOCH_CHECKPOINT);
-        Ok(Epochs::decode(&self.disk.read_small(&path, EPOCHS_BYTES_MAX)?))
-    }
-
     fn settle_offsets(
         &self,
         log: &mut Log<D>,
@@ -553,30 +481,6 @@ impl<D: Disk> Recovery<D> {
 }
 
 impl<D: Disk> Log<D> {
-    /// The epoch and the offset of a batch below `end` that contradicts `known` next to the start of an epoch. Above `required_end`,
-    /// a later epoch than all known ones proves nothing, because that batch may have replaced a lost or truncated one. Below
-    /// `own_epochs_from`, Kafka may have left epochs out.
-    fn find_moved_epoch_start(
-        &mut self,
-        known: &Epochs,
-        Range { start: own_epochs_from, end }: Range<Offset>,
-        required_end: Offset,
-    ) -> Result<Option<(LeaderEpoch, Offset)>, Error> {
-        let within = self.segments.first().map_or(self.end, |first| first.base)..end.min(self.end);
-        let added = self.epochs.without(known).filter(|(_, start)| *start >= own_epochs_from);
-        let moved = Vec::from_iter(known.without(&self.epochs).chain(added).flat_map(|(_, at)| [at.plus(-1), at]));
-        for offset in moved.into_iter().filter(|offset| within.contains(offset)) {
-            if let Some((_, Found { header, .. })) = self.seek(offset)?
-                && within.contains(&header.base_offset)
-                && (Some(header.leader_epoch) <= known.latest() || header.next_offset() <= required_end)
-                && known.contradicts(header.base_offset, header.leader_epoch)
-            {
-                return Ok(Some((header.leader_epoch, header.base_offset)));
-            }
-        }
-        Ok(None)
-    }
-
     /// Takes segments that recovery cannot use out of the log.
     pub(crate) fn remove_unloaded(
         &mut self,

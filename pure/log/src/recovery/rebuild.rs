@@ -1,120 +1,20 @@
-//! The part of recovery that checks the files derived from the segments against the log's summary, and rebuilds those that
-//! differ. A rebuild loses nothing, except that of the leader epochs: it would hide a batch whose epoch is damaged.
+//! The part of recovery that checks the time and transaction indexes against the log's summary, and rebuilds those that differ.
 //!
 //! The offset and time indexes are too large to read at startup. Their entries are checked when a lookup uses them.
 
 use crate::producers::read_marker;
 use crate::read::timestamps::read_batch;
-use crate::recovery::audit::{self, Audit};
+use crate::recovery::audit::Audit;
 use crate::recovery::cases::{Certainty, Verdict};
 use crate::recovery::summary::{aborted_digest, times_digest};
 use crate::segment::batches::BatchReader;
-use crate::segment::list::{Digest, Listed};
-use crate::segment::scan::Found;
-use crate::segment::{PartitionDir, Segment, log_path, order, txn_index};
-use crate::{Disk, DiskFile, Error, Log, Open, Report, Summary, Trust, names};
+use crate::segment::list::Listed;
+use crate::segment::{PartitionDir, Segment, log_path, txn_index};
+use crate::{Disk, DiskFile, Error, Log, Open, Report, Summary, names};
 use std::ops::Range;
-use types::{LeaderEpoch, Offset, Timestamp};
-
-/// What a rebuild of the leader epochs has seen.
-#[derive(Default)]
-pub(crate) struct Rebuilt {
-    /// An epoch may have begun in a gap of the offsets.
-    has_gaps: bool,
-    /// The last batch that contradicts the former epochs, unlike its neighbors. A damaged checkpoint can contradict many.
-    last_outlier: Option<Offset>,
-}
+use types::{Offset, Timestamp};
 
 impl<D: Disk> Log<D> {
-    /// Whether the leader epochs differ from the summary or, where that says nothing, from the batches around their starts.
-    pub(crate) fn has_wrong_epochs(&mut self, summary: &Summary) -> Result<bool, Error> {
-        let Some(first) = self.segments.first().map(|segment| segment.base) else { return Ok(false) };
-        let is_comparable = first == summary.first && self.end >= summary.end;
-        if is_comparable && !summary.confirms(&self.epochs) {
-            return Ok(true);
-        }
-        let unchecked = if is_comparable { summary.end } else { first }..self.end;
-        let starts = self.epochs.entries().iter().map(|(_, start)| *start).chain([self.end]);
-        let probes = starts.flat_map(|start| [start.plus(-1), start]).filter(|offset| unchecked.contains(offset));
-        for offset in probes.collect::<Vec<_>>() {
-            let dir = PartitionDir { disk: &self.disk, path: &self.identity.folder };
-            let at = self.segment_of(offset);
-            let found = self.segments[at].find(dir, offset);
-            self.segments[at].file = None;
-            let is_wrong = match found {
-                Ok(found) => found.is_some_and(|Found { header, .. }| {
-                    self.epochs.at(header.base_offset).unwrap_or(LeaderEpoch::NONE) != header.leader_epoch
-                }),
-                // The rebuild needs no index, and fails if the segment is the damaged file.
-                Err(Error::Corrupt { .. }) => true,
-                Err(error) => return Err(error),
-            };
-            if is_wrong {
-                return Ok(true);
-            }
-        }
-        Ok(false)
-    }
-
-    /// Rebuilds the leader epochs from the batches. Of the present ones, only those that the batches confirm remain.
-    ///
-    /// No checksum covers the epoch of a batch, so this fails if a segment's headers do not have the digest that is `expected`.
-    /// A log that `is_repairable` also fails at an impossible epoch. Skipping that batch could start its epoch too late, and the
-    /// intact batch would then seem wrong to the repair.
-    pub(crate) fn rebuild_epochs(
-        &mut self,
-        expected: impl Fn(Offset) -> Digest,
-        is_repairable: bool,
-    ) -> Result<Rebuilt, Error> {
-        let (mut rebuilt, former) = (Rebuilt::default(), self.epochs.clone());
-        // The previous batch's epoch if it contradicts `former`, and its offset unless the batch before it agrees.
-        let (mut contradicting, mut outlier) = (None, None);
-        let dir = PartitionDir { disk: &self.disk, path: &self.identity.folder };
-        self.epochs.mark_unconfirmed(Offset(i64::MIN));
-        let mut after = self.segments.first().map_or(self.start, |segment| segment.base);
-        for segment in self.segments.iter().filter(|segment| segment.bytes > 0) {
-            let file = dir.open(segment.base, names::LOG, Open::Read)?;
-            let (mut scan, mut digest, expected) = (segment.scan(&file, 0), Digest::default(), expected(segment.base));
-            while let Some(found) = scan.next().map_err(|stop| stop.into_error(|| log_path(dir, segment.base)))? {
-                let header = &found.header;
-                let checked = digest.extend_to(expected, found.position, header);
-                checked.map_err(|why| audit::loss(dir, segment.base, 0, &why))?;
-                if is_repairable && header.leader_epoch < LeaderEpoch::NONE && header.next_offset() > self.start {
-                    let why = order::unexpected_epoch(header.base_offset, header.leader_epoch);
-                    return Err(audit::loss(dir, segment.base, found.position, &why));
-                }
-                self.epochs.observe(header.leader_epoch, after, header.base_offset);
-                let epoch = Some(header.leader_epoch).filter(|epoch| former.contradicts(header.base_offset, *epoch));
-                let is_confirmed = epoch.is_some() && epoch == contradicting;
-                rebuilt.last_outlier = rebuilt.last_outlier.max(outlier.filter(|_| !is_confirmed));
-                (contradicting, outlier) = (epoch, (epoch.is_some() && !is_confirmed).then_some(header.base_offset));
-                rebuilt.has_gaps |= header.base_offset != after;
-                after = header.next_offset();
-            }
-        }
-        self.epochs.drop_unconfirmed();
-        Ok(Rebuilt { last_outlier: rebuilt.last_outlier.max(outlier), ..rebuilt })
-    }
-
-    /// Whether a batch may have a damaged epoch that the rebuild has taken over. A repair then decides.
-    ///
-    /// The summary is a witness only if no truncation has followed it. Without a power loss, the checkpoint is one too, because it
-    /// is written before the batches. If it is gone, the summary has to do even if it may be outdated. That also holds after a repair,
-    /// whose survey could not compare the digest of a segment with a hole.
-    pub(crate) fn doubts(&self, rebuilt: &Rebuilt, audit: &Audit, trust: Trust, had_checkpoint: bool) -> bool {
-        let Some((summary, first)) = audit.summary().zip(self.segments.first()) else { return false };
-        let is_exact = !rebuilt.has_gaps && summary.own_epochs_from <= summary.first && !self.config.cleanup.compact;
-        if !audit.is_repairable() || !is_exact {
-            return false;
-        }
-        let is_comparable = first.base == summary.first && self.end >= summary.end;
-        let is_contradicted = is_comparable && !summary.confirms(&self.epochs);
-        let unconfirmed_from = if is_comparable && !is_contradicted { summary.end } else { self.start };
-        let has_outlier = !summary.is_interrupted && rebuilt.last_outlier >= Some(unconfirmed_from);
-        is_contradicted && summary.end <= audit.required_end
-            || trust != Trust::PowerLost && (has_outlier || is_contradicted && !had_checkpoint)
-    }
-
     /// Makes sure of each segment's largest timestamp, which comes from its time index and decides its retention.
     pub(crate) fn check_time_indexes(&mut self, audit: &Audit, report: &mut Report) -> Result<(), Error> {
         let Some(summary) = audit.summary() else { return self.check_earlier_timestamps(report) };
