@@ -5,6 +5,7 @@ use crate::discard::Gate;
 use crate::epochs::{Epochs, KnownEpochs};
 use crate::producers::{Admission, Producers};
 use crate::remote::RemoteState;
+use crate::repair::Anchor;
 use crate::segment::{PartitionDir, Segment};
 use crate::state::{Cleaning, Deletions, Durability, OpenFiles, ProducerSchedule, TailCache, Verification};
 use crate::{Config, Disk, Error, Open, checkpoint, names};
@@ -34,6 +35,8 @@ pub struct Log<D: Disk = crate::DynDisk> {
     pub(crate) epochs: Epochs,
     /// From here on, `epochs` was built from the batches. Before, it may be from a checkpoint that nothing has verified.
     pub(crate) own_epochs_from: Offset,
+    /// See `take_unconfirmed_batches`.
+    pub(crate) unconfirmed_batches: Vec<Anchor>,
     pub(crate) producers: Producers,
     pub(crate) producer_schedule: ProducerSchedule,
     pub(crate) durability: Durability,
@@ -63,6 +66,7 @@ impl<D: Disk> Log<D> {
             tail: TailCache::default(),
             epochs: Epochs::default(),
             own_epochs_from: Offset::ZERO,
+            unconfirmed_batches: Vec::new(),
             producers: Producers::default(),
             producer_schedule: ProducerSchedule::new(now.at),
             durability: Durability::default(),

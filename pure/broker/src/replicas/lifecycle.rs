@@ -286,6 +286,7 @@ impl Replicas {
                 if let Some((repair, state)) = repair.as_ref().zip(context.image.partition(partition)) {
                     repair.note_rebuild(state, &mut log);
                 }
+                self.repairs.check_epochs(partition, log.take_unconfirmed_batches());
                 let mut replica = open_replica(context, log, stored.high_watermark);
                 // The row may be older than its return to the ISR.
                 let has_caught_up = context.image.partition(partition).is_some_and(|it| it.counts_on(context.node.id));
@@ -401,7 +402,7 @@ impl Replicas {
         disk_failure.into_iter().for_each(|reason| self.disk_failed(context, directory, &reason));
     }
 
-    /// See [`Replica::is_outdated`] and [`Replica::is_contradicted`].
+    /// For a follower whose batches are intact, but not the leader's: see [`Replica::is_outdated`] and [`Replica::is_contradicted`].
     pub(crate) fn rebuild_outdated(&mut self, context: &mut Context, partition: TopicPartition, reason: &str) {
         let Some(replica) = self.table.replica(partition) else { return };
         replica.go_offline(reason.to_owned());

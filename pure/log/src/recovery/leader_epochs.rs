@@ -14,7 +14,8 @@
 //!
 //! A replicated log does not open with a batch that a current record contradicts; a repair replaces that batch. Where no record
 //! is current, the batches count, because they may be the only copy of acknowledged records. Epochs never fall, so a single wrong
-//! one that is in order must be the first or the last of its run of batches.
+//! one that is in order must be the first or the last of its run of batches. Recovery notes those batches, and the log's owner
+//! compares them with the leader's.
 //!
 //! # Example
 //!
@@ -27,16 +28,19 @@
 //! ```
 //!
 //! Had the batch at 10 taken on epoch 3 too, the digest would differ. Had the one at 20 taken on epoch 5, the next batch would
-//! contradict it. As it is, the log opens, and epoch 3 starts at offset 20. F20 in `FAULT_MODEL.md` lists what that can cost.
+//! contradict it. As it is, the log opens, and the leader's copy of the batch at 20 shows the damage. F20 in `FAULT_MODEL.md` lists
+//! what it can cost if this replica leads first.
 
 use super::audit::{self, Audit};
 use super::cases::Certainty;
 use super::leftovers::Contents;
 use crate::epochs::Epochs;
+use crate::repair::Anchor;
 use crate::segment::list::Digest;
 use crate::segment::scan::Found;
 use crate::segment::{PartitionDir, log_path, order};
 use crate::{Disk, Error, Log, Open, Recovery, Summary, Trust, names};
+use record::Header;
 use std::ops::Range;
 use types::{LeaderEpoch, Offset};
 
@@ -217,18 +221,41 @@ impl<D: Disk> Log<D> {
         Range { start: own_epochs_from, end }: Range<Offset>,
         required_end: Offset,
     ) -> Result<Option<(LeaderEpoch, Offset)>, Error> {
-        let within = self.segments.first().map_or(self.end, |first| first.base)..end.min(self.end);
         let added = self.epochs.without(known).filter(|(_, start)| *start >= own_epochs_from);
-        let moved = Vec::from_iter(known.without(&self.epochs).chain(added).flat_map(|(_, at)| [at.plus(-1), at]));
-        for offset in moved.into_iter().filter(|offset| within.contains(offset)) {
-            if let Some((_, Found { header, .. })) = self.seek(offset)?
-                && within.contains(&header.base_offset)
-                && (Some(header.leader_epoch) <= known.latest() || header.next_offset() <= required_end)
-                && known.contradicts(header.base_offset, header.leader_epoch)
-            {
-                return Ok(Some((header.leader_epoch, header.base_offset)));
-            }
+        let moved = Vec::from_iter(known.without(&self.epochs).chain(added));
+        let is_wrong = |it: &Header| {
+            (Some(it.leader_epoch) <= known.latest() || it.next_offset() <= required_end)
+                && known.contradicts(it.base_offset, it.leader_epoch)
+        };
+        let beside = self.batches_beside(&moved, Offset::ZERO..end)?;
+        Ok(beside.into_iter().find(is_wrong).map(|it| (it.leader_epoch, it.base_offset)))
+    }
+
+    /// Notes the batches next to the epoch starts that neither the `stored` checkpoint nor the summary confirms.
+    pub(super) fn note_unconfirmed_batches(&mut self, audit: &Audit, stored: &Epochs) -> Result<(), Error> {
+        let summary = audit.summary().filter(|it| it.end <= self.end && it.confirms(&self.epochs));
+        let moved = Vec::from_iter(stored.without(&self.epochs).chain(self.epochs.without(stored)));
+        let beside = self.batches_beside(&moved, summary.map_or(Offset::ZERO, |it| it.end)..self.end)?;
+        self.unconfirmed_batches = Vec::from_iter(beside.iter().map(Anchor::of));
+        Ok(())
+    }
+
+    /// The batches whose leader epoch only another replica can confirm.
+    pub fn take_unconfirmed_batches(&mut self) -> Vec<Anchor> {
+        std::mem::take(&mut self.unconfirmed_batches)
+    }
+
+    /// The batches on both sides of the `starts` of epochs, if they are within `offsets`.
+    fn batches_beside(
+        &mut self,
+        starts: &[(LeaderEpoch, Offset)],
+        offsets: Range<Offset>,
+    ) -> Result<Vec<Header>, Error> {
+        let first = self.segments.first().map_or(self.end, |first| first.base);
+        let (within, mut batches) = (offsets.start.max(first)..offsets.end.min(self.end), Vec::new());
+        for offset in starts.iter().flat_map(|(_, at)| [at.plus(-1), *at]).filter(|at| within.contains(at)) {
+            batches.extend(self.seek(offset)?.map(|(_, it)| it.header).filter(|it| within.contains(&it.base_offset)));
         }
-        Ok(None)
+        Ok(batches)
     }
 }

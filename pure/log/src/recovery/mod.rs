@@ -209,6 +209,10 @@ impl<D: Disk> Recovery<D> {
             return Err(audit::loss(dir, base, 0, &order::unexpected_epoch(start, wrong)));
         }
         self.settle_offsets(&mut log, &audit, contents.remote_start, &mut report)?;
+        let epochs = epochs.unwrap_or_default();
+        if audit.is_repairable() {
+            log.note_unconfirmed_batches(&audit, &epochs)?;
+        }
         log.own_epochs_from = evidence.summary.map_or(log.end, |summary| summary.own_epochs_from.min(log.end));
         log.limit_quarantine();
         log.check_time_indexes(&audit, &mut report)?;
@@ -223,7 +227,7 @@ impl<D: Disk> Recovery<D> {
             log.active().open(dir, Open::Create)?;
             self.disk.sync_folder(dir.path)?;
         }
-        self.write_derived_files(&mut log, &epochs.unwrap_or_default())?;
+        self.write_derived_files(&mut log, &epochs)?;
         self.remove_markers(&log, &contents, &mut report)?;
         if self.trust == Trust::Killed {
             log.verification = Verification::of(log.synced_offset()..log.end);

@@ -12,6 +12,7 @@
 //! scrub and has all records that this replica knew to be committed. An only replica opens with its damage (`unreadable`).
 
 pub(super) mod attempt;
+mod epoch_checks;
 mod log_reports;
 mod plan;
 mod scrubber;
@@ -32,7 +33,8 @@ use crate::replicas::log_config::is_uploaded;
 use crate::replicas::placement::is_only_replica;
 use crate::replicas::state::{Cause, Loading, Offline, State, committed_offset};
 use attempt::{Repair, Stage};
-use log::repair::{Action, Ending, Salvage, Scrubbed, Step, Stepped, Survey, Wanted};
+use epoch_checks::EpochCheck;
+use log::repair::{Action, Anchor, Ending, Salvage, Scrubbed, Step, Stepped, Survey, Wanted};
 use log::{Evidence, Identity, Summary, Trust};
 use log_reports::LogReports;
 use metadata::GIVEN_UP;
@@ -54,6 +56,7 @@ pub(super) struct Repairs {
     pub reports: LogReports,
     /// The replicas that were last loaded with damaged offsets, and how many those were.
     unreadable: BTreeMap<TopicPartition, i64>,
+    epoch_checks: BTreeMap<TopicPartition, EpochCheck>,
     due: BTreeSet<TopicPartition>,
     /// The number of jobs and requests, including those of repairs that have ended.
     running: usize,
@@ -70,7 +73,16 @@ impl Repairs {
         self.reports.consider(partition);
     }
 
+    /// For a replica that has just been loaded.
+    pub fn check_epochs(&mut self, partition: TopicPartition, batches: Vec<Anchor>) {
+        if !batches.is_empty() {
+            self.epoch_checks.entry(partition).or_default().batches.splice(..0, batches);
+            self.due.insert(partition);
+        }
+    }
+
     pub fn forget(&mut self, partition: TopicPartition) {
+        self.epoch_checks.remove(&partition);
         self.unreadable.remove(&partition);
         self.history.remove(&partition);
     }
@@ -205,7 +217,7 @@ impl Replicas {
 
     pub(crate) fn retry_repairs(&mut self) {
         self.repairs.retry_at = None;
-        self.repairs.due.extend(self.table.offline());
+        self.repairs.due.extend(self.table.offline().iter().chain(self.repairs.epoch_checks.keys()));
     }
 
     /// Starts the steps that are due, and returns those that are requests to other brokers.
@@ -215,6 +227,7 @@ impl Replicas {
             && let Some(partition) = self.repairs.due.pop_first()
         {
             self.step_repair(context, partition);
+            self.step_epoch_check(context, partition);
         }
         std::mem::take(&mut self.repairs.requests)
     }
@@ -289,6 +302,7 @@ impl Replicas {
         response: &PeerResponse,
     ) {
         self.repairs.running -= 1;
+        self.epoch_checked(context, (partition, id), response);
         if let Some((repair, _)) = self.table.repairing(partition).filter(|(it, _)| it.stage == Stage::Running(id)) {
             let leader = context.image.partition(partition).and_then(|state| state.leader);
             context.metrics.repairs.fetched_bytes += repair.plan.receive(response, leader) as u64;
