@@ -27,7 +27,7 @@
 //! *Wait* and *Delay* both leave the partition leaderless. They differ in what overrides them: an operator's unclean
 //! election overrides both, and `unclean.leader.election.enable` only *Wait*, once no report is pending and a log is intact.
 //! `log_reports` acts on the verdict. It holds an election back until the winner has adopted a log start offset that it
-//! missed, and has reported its log directory.
+//! missed, and has reported its log directory. A damaged replica gets that offset too if some of its damage lies below.
 //!
 //! A partition without a leader takes no appends, so the reports stay true while the controller collects them. Unless
 //! the election is unclean, the winner has every record that an intact replica reports as committed.
@@ -178,6 +178,13 @@ impl<'a> Comparison<'a> {
         };
         let starts = self.reported.iter().filter(is_reliable).map(|it| it.log.start_offset);
         Some(starts.max()?.min(log.end_offset)).filter(|start| *start > log.start_offset)
+    }
+
+    /// As `missed_start`, for a replica with damage below that offset. The others may have deleted those records, so they cannot
+    /// repair it, and the election would wait for records that nobody needs.
+    pub fn start_beyond_damage(&self, node: NodeId) -> Option<Offset> {
+        let damaged = self.reported.iter().find(|it| it.node == node && it.log.condition == LogCondition::Damaged)?;
+        self.missed_start(node).filter(|start| damaged.log.damage.first().is_some_and(|hole| hole.start < *start))
     }
 
     /// Whether a live replica may yet report a better log.

@@ -109,7 +109,7 @@ pub type Waiting = Vec<(TopicPartition, ElectionWait)>;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ElectionWait {
     pub reason: String,
-    /// The reporter wins in this leader epoch once its log starts at this offset.
+    /// In this leader epoch, the reporter's log must start at this offset: to win, or because its damage lies below.
     pub start: Option<(LeaderEpoch, Offset)>,
 }
 
@@ -257,7 +257,11 @@ impl LogReports {
         let comparison = self.comparison(rules, of, partition);
         let with_remedy = |reason: String| {
             let command = format!("vltava cluster elect-leaders {}:{} --unclean", topic.name, of.partition);
-            format!("{reason}. If that lasts, `{command}` elects the best available log; `--dry-run` shows the loss")
+            let reason = format!(
+                "{reason}. If that lasts, `{command}` elects the best available log; `--dry-run` shows the loss"
+            );
+            let start = comparison.start_beyond_damage(reporter).map(|start| (partition.leader_epoch, start));
+            ElectionWait { reason, start }
         };
         let (node, is_unclean) = match comparison.verdict() {
             Verdict::Elect { node, .. } if let Some(start) = comparison.missed_start(node) => {
@@ -280,7 +284,7 @@ impl LogReports {
                 };
                 (best.filter(|node| !is_unfinished(node)).ok_or_else(|| with_remedy(reason))?, true)
             }
-            Verdict::Wait(reason) | Verdict::Delay(reason) => return Err(with_remedy(reason).into()),
+            Verdict::Wait(reason) | Verdict::Delay(reason) => return Err(with_remedy(reason)),
         };
         if !rules.may_lead(partition, node) {
             return Err(format!("it waits for broker {node} to report the log directory of its replica").into());

@@ -116,6 +116,12 @@ impl Replicas {
     }
 
     fn adopt_start(&mut self, context: &mut Context, partition: TopicPartition, (epoch, start): (LeaderEpoch, Offset)) {
+        let is_current = context.image.partition(partition).is_some_and(|state| state.leader_epoch == epoch);
+        if let Some((repair, _)) = self.table.repairing(partition).filter(|_| is_current) {
+            types::mark!("damaged-replica-adopts-start");
+            repair.plan.raise_start(start);
+            return self.repairs.reconsider(partition);
+        }
         let is_held = self.table.is_held(partition);
         let replica = self.table.replica(partition).filter(|replica| replica.leader_epoch() == epoch && !is_held);
         if replica.is_some_and(|replica| replica.adopt_start_offset(context.now, start).is_ok()) {

@@ -64,7 +64,7 @@ pub(in crate::replicas) struct Plan {
     pub is_resurveyed: bool,
     /// The survey began after the election that gives up the damage, and the repair has not waited since.
     is_survey_final: bool,
-    /// The log start offset of the survey that the final one replaced. A former leader may have raised it.
+    /// The records below are deleted, as the controller has said, or a former leader during an earlier survey.
     start_offset: Offset,
     round: Round,
 }
@@ -162,6 +162,11 @@ impl Plan {
     /// after the repair has shortened its log.
     pub fn needs_new_epoch(&self, state: &Partition) -> bool {
         state.leader.is_some() && state.leader_epoch <= self.leader_epoch
+    }
+
+    /// The partition's other replicas have deleted the records below `start`, so damage there needs no repair.
+    pub fn raise_start(&mut self, start: Offset) {
+        self.start_offset = self.start_offset.max(start);
     }
 
     /// Whether its files may be those of another log.

@@ -149,3 +149,26 @@ fn an_unclean_election_keeps_the_start_offset_that_a_repair_has_learned() {
     assert_eq!(fetch_from(&mut cluster, 3, "t", 0, 11), Err(ErrorCode::OFFSET_OUT_OF_RANGE));
     assert!(fetch_from(&mut cluster, 3, "t", 0, 12).is_ok_and(|values| values[0] == cluster.acknowledged[12]));
 }
+
+#[test]
+fn an_election_does_not_wait_for_the_repair_of_records_that_the_other_replicas_have_deleted() {
+    let mut cluster = Cluster::start(true, &[]);
+    lead(&mut cluster, 1);
+    // Broker 3 misses the deletion, and is left with the only copy of the last record.
+    cluster.stop(3);
+    cluster.kill(3);
+    delete_records(&mut cluster, "t", 20);
+    cluster.sleep_ms(6000);
+    cluster.flip(3, 4, 500);
+    cluster.remove_segment(3, 10);
+    for node in [2, 1] {
+        cluster.stop(node);
+        cluster.kill(node);
+        cluster.flip(node, 24, 500);
+    }
+    cluster.start_all(&NODES);
+    assert_ne!(cluster.leader(), -1, "{:#?}", cluster.lines);
+    let leader = cluster.leader();
+    assert_eq!(fetch_from(&mut cluster, leader, "t", 0, 19), Err(ErrorCode::OFFSET_OUT_OF_RANGE));
+    assert!(fetch_from(&mut cluster, leader, "t", 0, 24).is_ok_and(|values| values[0] == cluster.acknowledged[24]));
+}
