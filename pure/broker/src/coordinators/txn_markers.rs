@@ -12,7 +12,7 @@ use crate::coordinators::Transactions;
 use crate::coordinators::host;
 use crate::coordinators::transactions::{Event, by_topic, find};
 use crate::interface::operation::{Marker, Outcome, PartitionOp, ShardOp};
-use crate::interface::rpc::{DECIDED_AT_TAG, Rpc, RpcChannel, decode_result};
+use crate::interface::rpc::{Address, DECIDED_AT_TAG, Rpc, RpcChannel, decode_result};
 use crate::replicas::Replicas;
 use coordinator::transaction::{Coordinator, MarkerRequest, NamedPartition, Next};
 use std::collections::{BTreeMap, BTreeSet};
@@ -98,14 +98,16 @@ impl Transactions {
         self.markers.attempts += 1;
         (*attempt, *pending_nodes) = (self.markers.attempts, by_leader.len());
         if by_leader.is_empty() {
-            return self.marked(context, replicas, &key, Vec::new());
+            return self.on_results(context, replicas, &key, self.markers.attempts, Vec::new());
         }
         let MarkerRequest { producer, commit, coordinator_epoch, bumped_epoch, .. } = *marking;
         let marker = Marker { producer, commit, coordinator_epoch, bumped_epoch, decided_at: *decided_at };
         for (leader, places) in by_leader {
-            match leader == context.node.id {
-                true => self.mark_here(context, &key, marker, places),
-                false => self.mark_at(context, &key, marker, leader, places),
+            match context.broker_address(leader) {
+                _ if leader == context.node.id => self.mark_here(context, &key, marker, places),
+                Some(to) => self.mark_at(context, &key, marker, &to, &places),
+                // The broker has just left, and its partitions are about to get another leader.
+                None => self.on_results(context, replicas, &key, self.markers.attempts, Vec::new()),
             }
         }
     }
@@ -129,25 +131,10 @@ impl Transactions {
         self.events.push_back(Event::Perform { shard_ops, then });
     }
 
-    fn mark_at(
-        &mut self,
-        context: &mut Context,
-        key: &Key,
-        marker: Marker,
-        leader: NodeId,
-        places: Vec<NamedPartition>,
-    ) {
+    fn mark_at(&mut self, context: &Context, key: &Key, marker: Marker, to: &Address, places: &[NamedPartition]) {
         let (key, attempt) = (key.clone(), self.markers.attempts);
-        let request = request(marker, &places);
-        let Some(to) = context.broker_address(leader) else {
-            // The broker has just left, and its partitions are about to get another leader.
-            if let Some(in_flight) = self.markers.in_flight.get_mut(&key) {
-                in_flight.pending_nodes -= 1;
-            }
-            return self.plan_marking(context);
-        };
-        let rpc =
-            Rpc { to: &to, channel: RpcChannel::Markers, version: VERSION, request: &request, timeout_ms: TIMEOUT_MS };
+        let request = &request(marker, places);
+        let rpc = Rpc { to, channel: RpcChannel::Markers, version: VERSION, request, timeout_ms: TIMEOUT_MS };
         let encoded = rpc.encode(&context.node.peer_name);
         let then = Box::new(move |it: &mut Transactions, context: &mut Context, replicas: &mut Replicas, response| {
             let response = decode_result::<WriteTxnMarkersRequest>(response);
@@ -156,7 +143,7 @@ impl Transactions {
         self.events.push_back(Event::SendRpc { encoded, then });
     }
 
-    /// Handles one node's results, which are empty if the request failed.
+    /// Handles one node's results, which are empty if the request failed or could not be sent.
     fn on_results(
         &mut self,
         context: &mut Context,
@@ -167,22 +154,11 @@ impl Transactions {
     ) {
         let Some(in_flight) = self.markers.in_flight.get_mut(key) else { return };
         types::mark!("marker-response-for-earlier-attempt", in_flight.attempt != attempt);
-        if in_flight.attempt == attempt {
-            in_flight.pending_nodes = in_flight.pending_nodes.saturating_sub(1);
-            self.marked(context, replicas, key, results);
-        }
-    }
-
-    fn marked(
-        &mut self,
-        context: &mut Context,
-        replicas: &mut Replicas,
-        key: &Key,
-        results: Vec<(NamedPartition, ErrorCode)>,
-    ) {
-        let Some(InFlight { marking, pending_nodes, .. }) = self.markers.in_flight.get_mut(key) else {
+        if in_flight.attempt != attempt {
             return;
-        };
+        }
+        let InFlight { marking, pending_nodes, .. } = in_flight;
+        *pending_nodes = pending_nodes.saturating_sub(1);
         // The partition can have a newer producer epoch only if this transaction has already ended there.
         let has_ended = |code: ErrorCode| code.is_ok() || code == ErrorCode::INVALID_PRODUCER_EPOCH;
         let marked: BTreeSet<NamedPartition> =
@@ -194,12 +170,8 @@ impl Transactions {
             self.host.go_on(context, replicas, key.0, next);
             self.begin_marking(context, replicas);
         } else if *pending_nodes == 0 {
-            self.plan_marking(context);
+            context.set_timer_by(&mut self.markers.retry_at, context.now.at.plus_ms(RETRY_MS), Deadline::Markers);
         }
-    }
-
-    fn plan_marking(&mut self, context: &mut Context) {
-        context.set_timer_by(&mut self.markers.retry_at, context.now.at.plus_ms(RETRY_MS), Deadline::Markers);
     }
 }
 
