@@ -1,8 +1,6 @@
 //! Envelope 0 (KIP-590): a client request that another broker forwarded to the active controller.
 
 use super::{Refused, Request, Shard, Step};
-use crate::interface::forward_attempts::Attempt;
-use crate::interface::rpc::ATTEMPT_TAG;
 use crate::requests::Envelope;
 use crate::requests::authorizer::Requester;
 use crate::requests::forwarding::is_for_controller;
@@ -19,9 +17,7 @@ pub(crate) fn start(shard: &mut Shard, request: Request, body: Reader) -> Result
     if !shard.membership.is_active_controller(&shard.context) || !has_acls {
         return Ok(refuse(shard, &request, ErrorCode::NOT_CONTROLLER));
     }
-    let tagged = forwarded.unknown_tagged_fields.get(ATTEMPT_TAG);
-    let attempt = tagged.and_then(|value| Some(Attempt(u64::from_be_bytes(*value.first_chunk()?))));
-    if attempt.is_some_and(|it| !shard.context.node.repeated_attempts.admit(it)) {
+    if !shard.context.node.repeated_attempts.admit(&forwarded.unknown_tagged_fields) {
         types::mark!("overtaken-envelope-refused");
         return Ok(refuse(shard, &request, ErrorCode::NOT_CONTROLLER));
     }

@@ -6,8 +6,9 @@
 use super::authorization::Caller;
 use super::transactions::producer;
 use super::{Outcome, PartitionOp, Request, Shard, ShardOp, Step};
+use crate::coordinators::txn_markers::leader_epochs;
 use crate::interface::operation::Marker;
-use crate::interface::rpc::DECIDED_AT_TAG;
+use crate::interface::rpc::{DECIDED_AT_TAG, LEADER_EPOCHS_TAG, tagged};
 use ::metadata::acl::Operation;
 use ::metadata::upgrade::TRANSACTIONS;
 use types::{ErrorCode, LeaderEpoch, PartitionIndex, Timestamp, TopicId};
@@ -26,12 +27,20 @@ pub(crate) fn start(shard: &mut Shard, request: Request, body: WriteTxnMarkersRe
     let allowed = allowed.and_then(|()| shard.context.image.require(TRANSACTIONS).map_err(|gated| gated.code));
     let mut shard_ops = Vec::new();
     for entry in &body.markers {
+        let fields = &entry.unknown_tagged_fields;
+        // Should two shards share an id by chance, the failure advances this one's attempt until it is admitted.
+        if allowed.is_ok() && !shard.context.node.repeated_attempts.admit(fields) {
+            return Step::Close("a transaction marker arrived on a connection that its sender has replaced".to_owned());
+        }
+        let epochs = tagged(fields, LEADER_EPOCHS_TAG).map(i64::from_be_bytes);
+        let is_stale = epochs.is_some_and(|epochs| epochs < leader_epochs(&shard.context, entry));
+        let allowed = allowed.and(if is_stale { Err(ErrorCode::NOT_LEADER_OR_FOLLOWER) } else { Ok(()) });
         let marker = Marker {
             producer: producer(entry.producer_id, entry.producer_epoch),
             commit: entry.transaction_result,
             coordinator_epoch: LeaderEpoch(entry.coordinator_epoch),
             bumped_epoch: entry.transaction_version >= 2,
-            decided_at: decided_at(entry),
+            decided_at: tagged(fields, DECIDED_AT_TAG).map(i64::from_be_bytes).map(Timestamp),
         };
         for topic in &entry.topics {
             let shard_op = |index: &i32| {
@@ -66,9 +75,4 @@ pub(crate) fn start(shard: &mut Shard, request: Request, body: WriteTxnMarkersRe
         let markers = body.markers.into_iter().map(marker).collect();
         request.reply(&WriteTxnMarkersResponse { markers, ..Default::default() })
     })
-}
-
-fn decided_at(marker: &WritableTxnMarker) -> Option<Timestamp> {
-    let bytes = marker.unknown_tagged_fields.get(DECIDED_AT_TAG)?;
-    Some(Timestamp(i64::from_be_bytes(bytes[..].try_into().ok()?)))
 }

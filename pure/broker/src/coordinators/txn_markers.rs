@@ -2,18 +2,27 @@
 //! then does the transaction complete.
 //!
 //! A marker does not name its transaction. Before `transaction.version` 2, a producer keeps its epoch, so a copy that
-//! arrives after the completion would end the next transaction. Only a response to the newest *attempt* therefore
-//! counts: one from before a reload of the coordinator does not show that the newer copy has arrived. A partition refuses a copy
-//! with an older coordinator epoch than it has seen. Nothing stops one that stays in a connection until after its
-//! retry has succeeded, or a deposed coordinator's if its successor had no marker left to write.
+//! arrives after the completion would end the next transaction. These rules prevent that:
+//!
+//! - Only a response to the newest *attempt* counts. One from before a reload of the coordinator does not show that
+//!   the newer copy has arrived.
+//! - A request names its `Markers::generation`. A leader that has received the retry refuses the copy that stayed in
+//!   the failed connection.
+//! - It also names its `leader_epochs`, because a former leader that returns has not received the retry.
+//! - A partition refuses a copy with an older coordinator epoch than it has seen.
+//!
+//! Nothing stops a deposed coordinator's copy if its successor had no marker left to write. The second and third rule
+//! apply when a request starts, so they also miss a copy whose shard then stalls before it passes the marker on.
 
 use crate::context::{Context, Deadline};
 use crate::coordinators::Transactions;
 use crate::coordinators::host;
 use crate::coordinators::transactions::{Event, by_topic, find};
+use crate::interface::forward_attempts::Attempt;
 use crate::interface::operation::{Marker, Outcome, PartitionOp, ShardOp};
-use crate::interface::rpc::{Address, DECIDED_AT_TAG, Rpc, RpcChannel, decode_result};
+use crate::interface::rpc::{ATTEMPT_TAG, Address, DECIDED_AT_TAG, LEADER_EPOCHS_TAG, Rpc, RpcChannel, decode_result};
 use crate::replicas::Replicas;
+use bytes::Bytes;
 use coordinator::transaction::{Coordinator, MarkerRequest, NamedPartition, Next};
 use std::collections::{BTreeMap, BTreeSet};
 use types::{ErrorCode, Instant, NodeId, PartitionIndex, Text, Timestamp};
@@ -33,6 +42,8 @@ type Key = (PartitionIndex, Text);
 pub(super) struct Markers {
     in_flight: BTreeMap<Key, InFlight>,
     attempts: u64,
+    /// Shared by all transactions of this shard, and advanced when a request fails. It never decreases on one connection.
+    generation: Option<Attempt>,
     retry_at: Option<Instant>,
 }
 
@@ -133,11 +144,14 @@ impl Transactions {
 
     fn mark_at(&mut self, context: &Context, key: &Key, marker: Marker, to: &Address, places: &[NamedPartition]) {
         let (key, attempt) = (key.clone(), self.markers.attempts);
-        let request = &request(marker, places);
+        let first = Attempt::first(context.node.id, context.me.0.into(), context.now.wall);
+        let generation = *self.markers.generation.get_or_insert(first);
+        let request = &request(context, marker, places, generation);
         let rpc = Rpc { to, channel: RpcChannel::Markers, version: VERSION, request, timeout_ms: TIMEOUT_MS };
         let encoded = rpc.encode(&context.node.peer_name);
         let then = Box::new(move |it: &mut Transactions, context: &mut Context, replicas: &mut Replicas, response| {
             let response = decode_result::<WriteTxnMarkersRequest>(response);
+            it.markers.generation = it.markers.generation.max(response.is_err().then(|| generation.next()));
             it.on_results(context, replicas, &key, attempt, response.map(results).unwrap_or_default());
         });
         self.events.push_back(Event::SendRpc { encoded, then });
@@ -175,7 +189,7 @@ impl Transactions {
     }
 }
 
-fn request(marker: Marker, places: &[NamedPartition]) -> WriteTxnMarkersRequest {
+fn request(context: &Context, marker: Marker, places: &[NamedPartition], sent: Attempt) -> WriteTxnMarkersRequest {
     let topic = |(name, partition_indexes)| WritableTxnMarkerTopic { name, partition_indexes, ..Default::default() };
     let topics = by_topic(places).into_iter().map(topic).collect();
     let mut entry = WritableTxnMarker {
@@ -188,19 +202,29 @@ fn request(marker: Marker, places: &[NamedPartition]) -> WriteTxnMarkersRequest 
         ..Default::default()
     };
     if let Some(decided_at) = marker.decided_at {
-        entry.unknown_tagged_fields.push(DECIDED_AT_TAG, bytes::Bytes::copy_from_slice(&decided_at.0.to_be_bytes()));
+        entry.unknown_tagged_fields.push(DECIDED_AT_TAG, Bytes::copy_from_slice(&decided_at.0.to_be_bytes()));
+    }
+    if !marker.bumped_epoch {
+        let epochs = leader_epochs(context, &entry);
+        entry.unknown_tagged_fields.push(ATTEMPT_TAG, Bytes::copy_from_slice(&sent.0.to_be_bytes()));
+        entry.unknown_tagged_fields.push(LEADER_EPOCHS_TAG, Bytes::copy_from_slice(&epochs.to_be_bytes()));
     }
     WriteTxnMarkersRequest { markers: vec![entry], ..Default::default() }
+}
+
+/// The sum of the leader epochs of a marker's partitions, which every change of a leader increases.
+pub(crate) fn leader_epochs(context: &Context, marker: &WritableTxnMarker) -> i64 {
+    let places = marker.topics.iter().flat_map(|it| it.partition_indexes.iter().map(|at| (it.name.clone(), *at)));
+    let partitions = places.filter_map(|(name, at)| find(context, &(name, PartitionIndex(at))));
+    partitions.filter_map(|it| context.image.partition(it)).map(|it| i64::from(it.leader_epoch.0)).sum()
 }
 
 fn results(response: WriteTxnMarkersResponse) -> Vec<(NamedPartition, ErrorCode)> {
     let topics = response.markers.into_iter().flat_map(|marker| marker.topics);
     let parts = topics.flat_map(|topic| {
         let name = topic.name.detached();
-        topic
-            .partitions
-            .into_iter()
-            .map(move |part| ((name.clone(), PartitionIndex(part.partition_index)), part.error_code))
+        let place = move |index| (name.clone(), PartitionIndex(index));
+        topic.partitions.into_iter().map(move |part| (place(part.partition_index), part.error_code))
     });
     parts.collect()
 }

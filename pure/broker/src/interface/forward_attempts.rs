@@ -1,23 +1,27 @@
-//! Recognizes a forwarded request that arrives after a later attempt of the same request.
+//! Recognizes a forwarded request or a transaction marker that arrives after a later attempt.
 //!
 //! A broker forwards a request again if its connection to the controller closes, but the first attempt may still be on its way.
 //! For example, a client removes a quota, gets the response of the second attempt, and sets the quota anew. The first attempt then
 //! arrives and would remove it again. So each Envelope names its attempt, and the controller's node remembers the repeated ones.
+//!
+//! All markers from one shard count as one request (`coordinators::txn_markers`), so they take one entry.
 
-use super::ConnId;
+use super::rpc::{ATTEMPT_TAG, tagged};
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering::SeqCst};
-use types::{Instant, NodeId};
+use types::{NodeId, Timestamp, codec::TaggedFields};
 
 const REMEMBERED_MAX: usize = 1024;
 const COUNT_BITS: u32 = 16;
 
 /// The id of a request, and in the low bits how often it was sent before. If two share an id by chance, one needs more attempts.
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Attempt(pub u64);
 
 impl Attempt {
-    pub fn first(node: NodeId, client: ConnId, now: Instant) -> Attempt {
-        Attempt((client.0.rotate_left(30) ^ now.0.rotate_left(10) ^ u64::from(node.0.cast_unsigned())) << COUNT_BITS)
+    /// `source` is a connection or shard of the node. The wall clock distinguishes the node's restarts.
+    pub fn first(node: NodeId, source: u64, now: Timestamp) -> Attempt {
+        let time = now.0.cast_unsigned().rotate_left(10);
+        Attempt((source.rotate_left(30) ^ time ^ u64::from(node.0.cast_unsigned())) << COUNT_BITS)
     }
 
     pub fn next(self) -> Attempt {
@@ -37,13 +41,16 @@ impl RepeatedAttempts {
         RepeatedAttempts { latest: [const { AtomicU64::new(0) }; REMEMBERED_MAX], count: AtomicUsize::new(0) }
     }
 
-    /// False if a later attempt of the request has arrived.
-    pub fn admit(&self, Attempt(attempt): Attempt) -> bool {
-        if attempt.trailing_zeros() < COUNT_BITS {
+    /// False if the fields name an attempt, and a later one has arrived.
+    pub fn admit(&self, fields: &TaggedFields) -> bool {
+        let Some(attempt) = tagged(fields, ATTEMPT_TAG).map(u64::from_be_bytes) else { return true };
+        let used = self.latest.iter().take(self.count.load(SeqCst));
+        let own = used.filter(|it| it.load(SeqCst) >> COUNT_BITS == attempt >> COUNT_BITS);
+        let latest = own.map(|it| it.fetch_max(attempt, SeqCst)).max();
+        if latest.is_none() && attempt.trailing_zeros() < COUNT_BITS {
             self.latest[self.count.fetch_add(1, SeqCst) % REMEMBERED_MAX].store(attempt, SeqCst);
         }
-        let mut known = self.latest.iter().map(|it| it.load(SeqCst));
-        !known.any(|it| it >> COUNT_BITS == attempt >> COUNT_BITS && it > attempt)
+        latest <= Some(attempt)
     }
 }
 
@@ -51,12 +58,32 @@ impl RepeatedAttempts {
 mod tests {
     use super::*;
 
+    fn admit(attempts: &RepeatedAttempts, attempt: u64) -> bool {
+        let mut fields = TaggedFields::default();
+        fields.push(ATTEMPT_TAG, attempt.to_be_bytes().to_vec().into());
+        attempts.admit(&fields)
+    }
+
     #[test]
     fn only_an_overtaken_attempt_is_refused() {
-        let (attempts, first) = (RepeatedAttempts::new(), Attempt::first(NodeId(1), ConnId(1), Instant(5)));
-        assert_eq!([0, 2, 1, 0].map(|count| attempts.admit(Attempt(first.0 + count))), [true, true, false, false]);
+        let (attempts, first) = (RepeatedAttempts::new(), Attempt::first(NodeId(1), 1, Timestamp(5)));
+        let counts = [0, 2, 2, 1, 0, 3, 2];
+        assert_eq!(
+            counts.map(|count| admit(&attempts, first.0 + count)),
+            [true, true, true, false, false, true, false]
+        );
         let others = [(2, 1, 5), (1, 2, 5), (1, 1, 6)]
-            .map(|(node, client, at)| Attempt::first(NodeId(node), ConnId(client), Instant(at)));
-        assert_eq!(others.map(|it| attempts.admit(it)), [true; 3]);
+            .map(|(node, source, at)| Attempt::first(NodeId(node), source, Timestamp(at)));
+        assert_eq!(others.map(|it| admit(&attempts, it.0)), [true; 3]);
+        assert!(attempts.admit(&TaggedFields::default()));
+    }
+
+    #[test]
+    fn the_attempts_of_one_request_displace_no_other() {
+        let attempts = RepeatedAttempts::new();
+        let [quiet, busy] = [1, 2].map(|node| Attempt::first(NodeId(node), 1, Timestamp(5)).0);
+        assert!(admit(&attempts, quiet + 1));
+        assert!((0..2_000).all(|count| admit(&attempts, busy + count)));
+        assert!(!admit(&attempts, quiet));
     }
 }

@@ -64,12 +64,19 @@ pub(crate) const CLOCK_TAG: u32 = 10_003;
 pub(crate) const METADATA_OFFSET_TAG: u32 = 10_004;
 /// The empty tagged field of a Fetch partition with which a follower says that consumers read from it. Apache Kafka ignores it.
 pub(crate) const CONSUMERS_TAG: u32 = 10_005;
-/// The tagged field of Envelope with its `forward_attempts::Attempt`. Apache Kafka and older releases ignore it.
+/// The tagged field of Envelope or a marker with its `forward_attempts::Attempt`. Apache Kafka and older releases ignore it.
 pub(crate) const ATTEMPT_TAG: u32 = 10_006;
+/// The tagged field of a marker with its `txn_markers::leader_epochs`. Apache Kafka and older releases ignore it.
+pub(crate) const LEADER_EPOCHS_TAG: u32 = 10_007;
 /// The empty tagged field of ListOffsets with which a broker asks a leader to upload its records first. Older releases ignore it.
 pub(crate) const UPLOAD_TAG: u32 = 10_010;
 /// The tagged field of ApiVersions that the response repeats. Apache Kafka and older releases ignore it.
 pub(crate) const ECHO_TAG: u32 = 10_100;
+
+/// The value of a tagged field, if it has the expected size.
+pub(crate) fn tagged<const N: usize>(fields: &TaggedFields, tag: u32) -> Option<[u8; N]> {
+    fields.get(tag)?[..].try_into().ok()
+}
 
 /// Selects the connection to a node, so that slow requests do not delay urgent ones.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

@@ -24,7 +24,7 @@ impl Shard {
             let (request, body) = (self.api.open)(slot, frame.clone()).ok()?;
             Remainder::of_legacy(&request, body)
         });
-        let attempt = Attempt::first(self.context.node.id, slot.connection, self.context.now.at);
+        let attempt = Attempt::first(self.context.node.id, slot.connection.0, self.context.now.wall);
         self.try_forward(Forwarding { slot, frame, until, attempt, remainder });
     }
 

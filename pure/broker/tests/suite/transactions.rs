@@ -1,6 +1,7 @@
-//! Pipelined transactional requests against one broker.
+//! Transactional requests that are pipelined or arrive late.
 
 use crate::brokers::Brokers;
+use crate::share_partitions::queue::{create_topic, message};
 use bytes::Bytes;
 use log::MemoryDisk;
 use record::{Builder, Template};
@@ -91,4 +92,128 @@ fn batches_keep_their_order_during_transaction_verification() {
             producer = (ended.producer_id, ended.producer_epoch);
         }
     }
+}
+
+/// A producer without `transaction.version` 2. Broker 1 is its coordinator, and broker 2 its partition's first leader.
+struct OldProducer {
+    brokers: Brokers,
+    id: i64,
+    epoch: i16,
+    sequence: i32,
+}
+
+impl OldProducer {
+    fn start() -> OldProducer {
+        let mut brokers = Brokers::start(3, 1, 2, &[]);
+        create_topic(&mut brokers, "__transaction_state", &[&[1]], &[]);
+        create_topic(&mut brokers, &TOPIC, &[&[2, 3]], &[]);
+        let request = message!(InitProducerIdRequest {
+            transactional_id: Some("x".into()),
+            transaction_timeout_ms: 60_000,
+            producer_id: -1,
+            producer_epoch: -1
+        });
+        let begun = brokers.exchange(1, 4, &request);
+        assert_eq!(begun.error_code, ErrorCode::NONE);
+        OldProducer { brokers, id: begun.producer_id, epoch: begun.producer_epoch, sequence: 0 }
+    }
+
+    /// Begins a transaction with one record, and returns its offset.
+    fn begin(&mut self) -> i64 {
+        let topic =
+            message!(add_partitions_to_txn_request::AddPartitionsToTxnTopic { name: TOPIC, partitions: vec![0] });
+        let request = message!(AddPartitionsToTxnRequest {
+            v3_and_below_transactional_id: "x".into(),
+            v3_and_below_producer_id: self.id,
+            v3_and_below_producer_epoch: self.epoch,
+            v3_and_below_topics: vec![topic]
+        });
+        self.brokers.exchange(1, 3, &request);
+        let records = Some(Records::Bytes(batch((self.id, self.epoch), self.sequence, 1)));
+        self.sequence += 1;
+        let partition_data = vec![PartitionProduceData { records, ..Default::default() }];
+        let topic_data = vec![TopicProduceData { name: TOPIC, partition_data, ..Default::default() }];
+        let request =
+            message!(ProduceRequest { transactional_id: Some("x".into()), acks: -1, timeout_ms: 5000, topic_data });
+        let produced = &self.brokers.exchange(2, 9, &request).responses[0].partition_responses[0];
+        assert_eq!(produced.error_code, ErrorCode::NONE);
+        produced.base_offset
+    }
+
+    /// Also waits for the marker to time out and be retried.
+    fn end(&mut self, committed: bool) {
+        self.decide(committed);
+        self.brokers.sleep_ms(11_000);
+    }
+
+    fn decide(&mut self, committed: bool) {
+        let (producer_id, producer_epoch) = (self.id, self.epoch);
+        let request = message!(EndTxnRequest { transactional_id: "x".into(), producer_id, producer_epoch, committed });
+        assert_eq!(self.brokers.exchange(1, 3, &request).error_code, ErrorCode::NONE);
+    }
+
+    /// Makes the first of these replicas the partition's leader.
+    fn elect(&mut self, replicas: [i32; 2]) {
+        use alter_partition_reassignments_request::{ReassignablePartition, ReassignableTopic};
+        let partitions = vec![ReassignablePartition { replicas: Some(replicas.to_vec()), ..Default::default() }];
+        let topics = vec![ReassignableTopic { name: TOPIC, partitions, ..Default::default() }];
+        self.brokers.exchange(1, 0, &message!(AlterPartitionReassignmentsRequest { topics, timeout_ms: 5000 }));
+        self.brokers.exchange(1, 2, &message!(ElectLeadersRequest { topic_partitions: None, timeout_ms: 5000 }));
+        self.brokers.sleep_ms(1000);
+    }
+
+    /// The last stable offset, and the first offsets of the aborted transactions.
+    fn outcome(&mut self) -> (i64, Vec<i64>) {
+        let request = FetchRequest { isolation_level: 1, ..crate::requests::fetch(&TOPIC, 1, 0, 0) };
+        let fetched = &self.brokers.exchange(2, 12, &request).responses[0].partitions[0];
+        (fetched.last_stable_offset, fetched.aborted_transactions.iter().flatten().map(|it| it.first_offset).collect())
+    }
+}
+
+#[test]
+fn a_marker_that_arrives_after_its_retry_does_not_end_the_next_transaction() {
+    let mut producer = OldProducer::start();
+    let mut aborted = Vec::new();
+    for commits_first in [true, false] {
+        let first = producer.begin();
+        producer.brokers.stalls = Some(ApiKey::WriteTxnMarkers);
+        producer.end(commits_first);
+        let second = producer.begin();
+        producer.brokers.resume_stalled();
+        assert_eq!(producer.outcome().0, second, "the second transaction is still open");
+        producer.end(!commits_first);
+        aborted.push(if commits_first { second } else { first });
+        assert_eq!(producer.outcome(), (second + 2, aborted.clone()));
+    }
+}
+
+#[test]
+fn a_former_leader_that_returns_refuses_a_marker_whose_retry_went_to_another() {
+    let mut producer = OldProducer::start();
+    producer.begin();
+    producer.brokers.stalls = Some(ApiKey::WriteTxnMarkers);
+    producer.decide(true);
+    producer.elect([3, 2]);
+    producer.brokers.sleep_ms(11_000);
+    producer.elect([2, 3]);
+    let second = producer.begin();
+    producer.brokers.resume_stalled();
+    assert_eq!(producer.outcome().0, second, "the second transaction is still open");
+    producer.end(false);
+    assert_eq!(producer.outcome(), (second + 2, vec![second]));
+}
+
+#[test]
+fn the_markers_of_a_restarted_coordinator_are_not_taken_for_late_ones() {
+    let mut producer = OldProducer::start();
+    producer.begin();
+    producer.brokers.stalls = Some(ApiKey::WriteTxnMarkers);
+    producer.end(true);
+    producer.brokers.restart(1, &[0]);
+    producer.brokers.sleep_ms(15_000);
+    producer.begin();
+    producer.brokers.requests = Some(Vec::new());
+    producer.end(true);
+    assert_eq!(producer.brokers.take_requests::<WriteTxnMarkersRequest>().len(), 1);
+    assert_eq!(producer.outcome(), (4, Vec::new()));
 }

@@ -72,6 +72,8 @@ pub struct Brokers {
     pub dropped: Option<wire::ApiKey>,
     /// As `dropped`, for the requests that one broker sends.
     pub dropped_from: Option<(usize, wire::ApiKey)>,
+    /// The next request of this API between brokers stalls its connection, which delivers nothing until `resume_stalled`.
+    pub stalls: Option<wire::ApiKey>,
     /// Delays the responses to Fetch requests without a session, with which a new replica copies old records.
     pub copy_delay_ms: u64,
     /// Connection attempts to brokers that are down.

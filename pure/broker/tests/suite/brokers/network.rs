@@ -20,6 +20,8 @@ pub struct Network {
     ports: BTreeMap<ConnId, u16>,
     /// The connections that `copy_delay_ms` applies to.
     copying: BTreeSet<ConnId>,
+    /// A stalled connection, and what its client has sent since.
+    stalled: Option<(ConnId, Vec<Delivery>)>,
 }
 
 pub enum Delivery {
@@ -89,14 +91,17 @@ impl Brokers {
                     if self.copy_delay_ms > 0 && is_copy(&frame) {
                         self.network.copying.insert(*connection);
                     }
-                    self.transmit(2, Delivery::Request(*connection, frame.slice(4..)));
+                    if self.stalls.take_if(|key| frame[4..6] == key.number().to_be_bytes()).is_some() {
+                        self.network.stalled = Some((*connection, Vec::new()));
+                    }
+                    self.send_on(*connection, Delivery::Request(*connection, frame.slice(4..)));
                 }
             }
             Event::Hangup { link } => {
                 if let Some(connection) = self.network.links.remove(&(place, link))
                     && let Some(server) = self.network.server(connection)
                 {
-                    self.transmit(2, Delivery::Input(server, Input::Closed { connection }));
+                    self.send_on(connection, Delivery::Input(server, Input::Closed { connection }));
                 }
             }
             Event::Log { text, .. } => self.lines.push(format!("broker {}: {text}", place.0 + 1)),
@@ -104,6 +109,20 @@ impl Brokers {
             Event::Metrics(metrics) => self.metrics.push(*metrics),
             Event::Stopped => self.stopped.push(place),
         }
+    }
+
+    fn send_on(&mut self, connection: ConnId, delivery: Delivery) {
+        match &mut self.network.stalled {
+            Some((stalled, waiting)) if *stalled == connection => waiting.push(delivery),
+            _ => self.transmit(2, delivery),
+        }
+    }
+
+    /// Delivers what has waited in the stalled connection, even if its client has closed it since.
+    pub fn resume_stalled(&mut self) {
+        let (_, waiting) = self.network.stalled.take().expect("a connection has stalled");
+        waiting.into_iter().for_each(|delivery| self.transmit(2, delivery));
+        self.sleep_ms(100);
     }
 
     /// Delivers after a delay, or immediately for a single broker.
