@@ -8,6 +8,7 @@ use super::request_limits::refuse_repeats;
 use super::{Request, Shard, ShardOp, Step};
 use crate::coordinators::share_state::rpc::{decode_batch, encode_batch};
 use crate::coordinators::share_state::{partition, reply_of};
+use crate::interface::rpc::{GROUP_EPOCH_TAG, tagged};
 use crate::interface::share_state;
 use ::metadata::acl::Operation;
 use coordinator::share_state::{Command, Failure, Key, Op, Reply, State, StateBatch};
@@ -85,7 +86,7 @@ handler! {
 
 handler! {
     start_delete(DeleteShareGroupStateRequest) -> delete::{DeleteShareGroupStateResponse, DeleteStateResult},
-    |data| Op::Delete
+    |data| Op::Delete(tagged(&data.unknown_tagged_fields, GROUP_EPOCH_TAG).map(i32::from_be_bytes))
 }
 
 handler! {

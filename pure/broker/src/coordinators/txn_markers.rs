@@ -15,14 +15,13 @@
 //! apply when a request starts, so they also miss a copy whose shard then stalls before it passes the marker on.
 
 use crate::context::{Context, Deadline};
-use crate::coordinators::Transactions;
-use crate::coordinators::host;
 use crate::coordinators::transactions::{Event, by_topic, find};
+use crate::coordinators::{Transactions, host};
 use crate::interface::forward_attempts::Attempt;
 use crate::interface::operation::{Marker, Outcome, PartitionOp, ShardOp};
-use crate::interface::rpc::{ATTEMPT_TAG, Address, DECIDED_AT_TAG, LEADER_EPOCHS_TAG, Rpc, RpcChannel, decode_result};
+use crate::interface::rpc::{ATTEMPT_TAG, DECIDED_AT_TAG, LEADER_EPOCHS_TAG, tagged_fields};
+use crate::interface::rpc::{Address, Rpc, RpcChannel, decode_result};
 use crate::replicas::Replicas;
-use bytes::Bytes;
 use coordinator::transaction::{Coordinator, MarkerRequest, NamedPartition, Next};
 use std::collections::{BTreeMap, BTreeSet};
 use types::{ErrorCode, Instant, NodeId, PartitionIndex, Text, Timestamp};
@@ -171,19 +170,18 @@ impl Transactions {
         if in_flight.attempt != attempt {
             return;
         }
-        let InFlight { marking, pending_nodes, .. } = in_flight;
-        *pending_nodes = pending_nodes.saturating_sub(1);
+        in_flight.pending_nodes = in_flight.pending_nodes.saturating_sub(1);
         // The partition can have a newer producer epoch only if this transaction has already ended there.
         let has_ended = |code: ErrorCode| code.is_ok() || code == ErrorCode::INVALID_PRODUCER_EPOCH;
         let marked: BTreeSet<NamedPartition> =
             results.into_iter().filter(|(_, code)| has_ended(*code)).map(|(place, _)| place).collect();
-        marking.partitions.retain(|place| !marked.contains(place));
-        if marking.partitions.is_empty() {
-            let next = Next::Marked(marking.id.clone(), marking.producer);
+        in_flight.marking.partitions.retain(|place| !marked.contains(place));
+        if in_flight.marking.partitions.is_empty() {
+            let next = Next::Marked(key.1.clone(), in_flight.marking.producer);
             self.markers.in_flight.remove(key);
             self.host.go_on(context, replicas, key.0, next);
             self.begin_marking(context, replicas);
-        } else if *pending_nodes == 0 {
+        } else if in_flight.pending_nodes == 0 {
             context.set_timer_by(&mut self.markers.retry_at, context.now.at.plus_ms(RETRY_MS), Deadline::Markers);
         }
     }
@@ -201,14 +199,10 @@ fn request(context: &Context, marker: Marker, places: &[NamedPartition], sent: A
         transaction_version: if marker.bumped_epoch { 2 } else { 0 },
         ..Default::default()
     };
-    if let Some(decided_at) = marker.decided_at {
-        entry.unknown_tagged_fields.push(DECIDED_AT_TAG, Bytes::copy_from_slice(&decided_at.0.to_be_bytes()));
-    }
-    if !marker.bumped_epoch {
-        let epochs = leader_epochs(context, &entry);
-        entry.unknown_tagged_fields.push(ATTEMPT_TAG, Bytes::copy_from_slice(&sent.0.to_be_bytes()));
-        entry.unknown_tagged_fields.push(LEADER_EPOCHS_TAG, Bytes::copy_from_slice(&epochs.to_be_bytes()));
-    }
+    let decided_at = marker.decided_at.map(|at| (DECIDED_AT_TAG, at.0.to_be_bytes()));
+    let epochs = (!marker.bumped_epoch).then(|| (LEADER_EPOCHS_TAG, leader_epochs(context, &entry).to_be_bytes()));
+    let attempt = epochs.map(|_| (ATTEMPT_TAG, sent.0.to_be_bytes()));
+    entry.unknown_tagged_fields = tagged_fields([decided_at, attempt, epochs].into_iter().flatten());
     WriteTxnMarkersRequest { markers: vec![entry], ..Default::default() }
 }
 

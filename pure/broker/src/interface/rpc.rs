@@ -68,10 +68,19 @@ pub(crate) const CONSUMERS_TAG: u32 = 10_005;
 pub(crate) const ATTEMPT_TAG: u32 = 10_006;
 /// The tagged field of a marker with its `txn_markers::leader_epochs`. Apache Kafka and older releases ignore it.
 pub(crate) const LEADER_EPOCHS_TAG: u32 = 10_007;
+/// The tagged field of a DeleteShareGroupState partition with the group's epoch. Apache Kafka and older releases ignore it.
+pub(crate) const GROUP_EPOCH_TAG: u32 = 10_008;
 /// The empty tagged field of ListOffsets with which a broker asks a leader to upload its records first. Older releases ignore it.
 pub(crate) const UPLOAD_TAG: u32 = 10_010;
 /// The tagged field of ApiVersions that the response repeats. Apache Kafka and older releases ignore it.
 pub(crate) const ECHO_TAG: u32 = 10_100;
+
+/// Encodes fields whose tags ascend.
+pub(crate) fn tagged_fields<const N: usize>(values: impl IntoIterator<Item = (u32, [u8; N])>) -> TaggedFields {
+    let mut fields = TaggedFields::default();
+    values.into_iter().for_each(|(tag, value)| fields.push(tag, Bytes::copy_from_slice(&value)));
+    fields
+}
 
 /// The value of a tagged field, if it has the expected size.
 pub(crate) fn tagged<const N: usize>(fields: &TaggedFields, tag: u32) -> Option<[u8; N]> {

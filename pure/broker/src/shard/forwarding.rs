@@ -3,7 +3,7 @@
 
 use crate::interface::Frame;
 use crate::interface::forward_attempts::Attempt;
-use crate::interface::rpc::{ATTEMPT_TAG, Rpc, RpcChannel, RpcError};
+use crate::interface::rpc::{ATTEMPT_TAG, Rpc, RpcChannel, RpcError, tagged_fields};
 use crate::requests::connections::RetainedRequest;
 use crate::requests::forwarding::{CONTROLLER_WAIT_MS, Forwarding, Remainder, Route, is_premature, required_by};
 use crate::requests::{SlotId, with_length};
@@ -43,13 +43,12 @@ impl Shard {
         let Some(to) = self.membership.controller_address() else {
             return self.forwardings.try_later(&mut self.context, forwarding);
         };
-        let mut request = EnvelopeRequest {
+        let request = EnvelopeRequest {
             request_data: forwarding.remainder.as_ref().map_or(&forwarding.frame, |it| &it.frame).clone(),
             request_principal: self.connections.client_principal(forwarding.slot.connection),
             client_host_address: self.connections.client_address(forwarding.slot.connection),
-            ..Default::default()
+            unknown_tagged_fields: tagged_fields([(ATTEMPT_TAG, forwarding.attempt.0.to_be_bytes())]),
         };
-        request.unknown_tagged_fields.push(ATTEMPT_TAG, Bytes::copy_from_slice(&forwarding.attempt.0.to_be_bytes()));
         forwarding.attempt = forwarding.attempt.next();
         let rpc =
             Rpc { to: &to, channel: RpcChannel::Forward, version: VERSION, request: &request, timeout_ms: TIMEOUT_MS };

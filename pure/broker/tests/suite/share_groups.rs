@@ -2,6 +2,7 @@
 
 use crate::brokers::Brokers;
 use crate::directories::{create, partitions, produce};
+use crate::share_partitions::queue::{ACCEPT, Queue, create_topic};
 use log::MemoryDisk;
 use types::{ErrorCode, Text, Uuid};
 use wire::*;
@@ -96,6 +97,10 @@ impl Client<'_> {
         let response = self.call_coordinator(0, &reset_request(offsets));
         let results = response.responses.iter().flat_map(|topic| &topic.partitions).map(|result| result.error_code);
         if response.error_code.is_ok() { Ok(results.collect()) } else { Err(response.error_code) }
+    }
+
+    fn delete_group(&mut self) -> ErrorCode {
+        self.call_coordinator(2, &message!(DeleteGroupsRequest { groups_names: vec![GROUP] })).results[0].error_code
     }
 
     /// The partition, start offset and lag of each partition that has state.
@@ -265,8 +270,7 @@ fn offsets_are_described_reset_and_deleted_across_nodes() {
 
     client.join("a");
     client.heartbeat("a", -1);
-    let deleted = client.call_coordinator(2, &message!(DeleteGroupsRequest { groups_names: vec![GROUP] }));
-    assert_eq!((deleted.results[0].error_code, client.describe().error_code), (NONE, ErrorCode::GROUP_ID_NOT_FOUND));
+    assert_eq!((client.delete_group(), client.describe().error_code), (NONE, ErrorCode::GROUP_ID_NOT_FOUND));
     assert!((0..6).all(|partition| client.read(partition) == Err(ErrorCode::INVALID_REQUEST)));
 }
 
@@ -287,6 +291,52 @@ fn state_survives_a_failover_and_a_reset_waits_for_it() {
     assert_eq!(client.read(partition), Ok((2, batches)));
     assert_eq!(client.reset(&[(partition, 9)]), Ok(vec![NONE]));
     assert_eq!(client.read(partition), Ok((9, Vec::new())));
+}
+
+/// Broker 1 is the group coordinator, and broker 2 the share coordinator.
+fn separate_coordinators() -> Brokers {
+    let mut brokers = Brokers::start(3, 1, 2, &[]);
+    create_topic(&mut brokers, "__consumer_offsets", &[&[1]], &[]);
+    create_topic(&mut brokers, STATE, &[&[2]], &[]);
+    brokers
+}
+
+#[test]
+fn a_retried_write_of_a_deleted_group_skips_no_records_of_the_new_one() {
+    let mut brokers = separate_coordinators();
+    let mut queue = Queue::create(&mut brokers, &[&[3]]);
+    queue.produce(&[10]);
+    assert_eq!(Client::of(&mut queue).reset(&[(0, 0)]), Ok(vec![NONE]));
+    let (mut old, mut new) = (queue.consumer("old", 0), queue.consumer("new", 0));
+    assert_eq!(queue.fetch(&mut old, 10), "0-9x1");
+    queue.dropped = Some(ApiKey::WriteShareGroupState);
+    let request = queue.acknowledge_request(&mut old, &[(0, 9, ACCEPT)]);
+    queue.enqueue(old.connection, 2, &request);
+    queue.sleep_ms(100);
+
+    let mut client = Client::of(&mut queue);
+    assert_eq!((client.delete_group(), client.reset(&[(0, 0)])), (NONE, Ok(vec![NONE])));
+    queue.dropped = None;
+    queue.sleep_ms(15_000);
+    assert_eq!(queue.stored(), (0, 0));
+    assert_eq!(queue.fetch(&mut new, 10), "0-9x1");
+}
+
+#[test]
+fn a_late_deletion_keeps_the_state_of_the_new_group() {
+    let mut brokers = separate_coordinators();
+    create_topic(&mut brokers, &TOPIC, &[&[3]], &[]);
+    let mut client = Client::of(&mut brokers);
+    assert_eq!(client.reset(&[(0, 3)]), Ok(vec![NONE]));
+    client.brokers.stalls = Some(ApiKey::DeleteShareGroupState);
+    let connection = client.brokers.connect_to_shard(1, 0);
+    client.brokers.send(connection, 2, &message!(DeleteGroupsRequest { groups_names: vec![GROUP] }));
+    client.brokers.sleep_ms(15_000);
+    assert_eq!(client.brokers.take::<DeleteGroupsRequest>(connection, 2).results[0].error_code, NONE);
+
+    client.join("a");
+    client.brokers.resume_stalled();
+    assert_eq!(client.read(0), Ok((-1, Vec::new())));
 }
 
 #[test]

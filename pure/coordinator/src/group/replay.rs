@@ -7,7 +7,7 @@
 use super::modern::RecordType;
 use super::records::{self, Key};
 use super::state::Group;
-use super::{Coordinator, Corrupt, Note, Record, cancel_timers, on};
+use super::{Coordinator, Corrupt, Note, Record, cancel_timers, on, share};
 use crate::generated::ShareGroupStatePartitionMetadataKey;
 use bytes::Bytes;
 use types::codec::Reader;
@@ -140,6 +140,8 @@ impl Coordinator {
         }
         let group = self.groups.get_mut(id).expect("it was found above");
         if value.is_none() && record_type.is_metadata {
+            let epoch = group.as_modern::<share::Group>().map_or(0, |group| group.epoch);
+            self.share.deleted_epoch_max = self.share.deleted_epoch_max.max(epoch);
             group.modern = None;
             group.footprint.forget_records();
             self.remove_if_unused(id);

@@ -75,17 +75,13 @@ pub struct Command {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Op {
     /// Creates the state, or replaces it.
-    Initialize {
-        state_epoch: i32,
-        start_offset: Offset,
-    },
+    Initialize { state_epoch: i32, start_offset: Offset },
     /// Returns the state epoch, start offset and batches, and fences earlier leaders.
-    Read {
-        leader_epoch: LeaderEpoch,
-    },
+    Read { leader_epoch: LeaderEpoch },
     /// Merges the batches into the state. [`UNINITIALIZED_OFFSET`] keeps the start offset.
     Write(State),
-    Delete,
+    /// Deletes the state, unless its state epoch is above this one. Kafka sends none.
+    Delete(Option<i32>),
     /// Returns the state without its batches.
     Summarize,
 }

@@ -2,9 +2,8 @@
 
 use super::Call;
 use crate::context::Context;
-use crate::interface::rpc::{
-    Address, EncodedRpc, Rpc, RpcChannel, RpcError, RpcResult, decode_result, latest_offsets_request,
-};
+use crate::interface::rpc::{Address, EncodedRpc, GROUP_EPOCH_TAG, Rpc, RpcChannel, RpcError, RpcResult};
+use crate::interface::rpc::{decode_result, latest_offsets_request, tagged_fields};
 use coordinator::share_state::{Failure, Op, Reply, State, StateBatch, UNKNOWN_COUNT};
 use std::collections::BTreeMap;
 use types::{ErrorCode, LeaderEpoch, Offset, PartitionIndex, Text, TopicPartition};
@@ -59,7 +58,7 @@ impl Kind {
             Op::Initialize { .. } => Kind::Initialize,
             Op::Read { .. } => Kind::Read,
             Op::Write(_) => Kind::Write,
-            Op::Delete => Kind::Delete,
+            Op::Delete(_) => Kind::Delete,
             Op::Summarize => Kind::Summarize,
         }
     }
@@ -112,7 +111,9 @@ pub(crate) fn encode(context: &Context, to: &Address, kind: Kind, group: &Text, 
             delivery_complete_count: state.delivery_complete_count,
             state_batches: state.batches.iter().map(|batch| encode_batch!(batch, write)).collect()
         }),
-        Kind::Delete => request!(DeleteShareGroupStateRequest, delete::DeleteStateData, Op::Delete => {}),
+        Kind::Delete => request!(DeleteShareGroupStateRequest, delete::DeleteStateData, Op::Delete(epoch) => {
+            unknown_tagged_fields: tagged_fields(epoch.map(|epoch| (GROUP_EPOCH_TAG, epoch.to_be_bytes())))
+        }),
         Kind::Summarize => {
             request!(ReadShareGroupStateSummaryRequest, summary::ReadStateSummaryData, Op::Summarize => {})
         }

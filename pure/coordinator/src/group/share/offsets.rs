@@ -32,7 +32,7 @@ pub(super) fn alter(
             }
         }
         // A new epoch fences the partition leaders, and any delayed request of an earlier reset.
-        let state_epoch = group.next_epoch();
+        let state_epoch = group.next_epoch(step);
         if !offsets.is_empty() {
             let mut ledger = group.ledger.clone();
             ledger.begin_initializing(offsets.keys().copied());
@@ -118,7 +118,7 @@ impl Group {
         self.store_ledger(step, &ledger);
         // The ledger does not say which partitions an interrupted deletion has left.
         let topics = topics.iter().filter_map(|topic| step.metadata.cluster.topic_by_id(*topic));
-        let ops = topics.flat_map(|topic| partitions_of(&topic)).map(|partition| (partition, Op::Delete)).collect();
-        operations::start(step, &self.id, kind, ops);
+        let ops = topics.flat_map(|topic| partitions_of(&topic)).map(|one| (one, Op::Delete(Some(self.epoch))));
+        operations::start(step, &self.id, kind, ops.collect());
     }
 }

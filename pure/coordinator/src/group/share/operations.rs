@@ -2,6 +2,10 @@
 //!
 //! An operation commits its intent, has the broker run its commands, and then records the result. A group has one at a
 //! time, so that an initialization and a deletion of the same partition cannot overtake each other.
+//!
+//! A command can still outlive its operation, in a failed connection or in the retries of a deposed coordinator. So each
+//! names the group's epoch, and the share coordinator refuses it if the state is newer. A new group continues after the
+//! epochs of the deleted ones, which also fences the writes of partition leaders for a deleted group with the same id.
 
 use super::command::Reply;
 use super::state::Group;
@@ -17,10 +21,13 @@ const COMMIT_MS: i32 = 5_000;
 
 pub(super) type Results = Vec<(TopicPartition, Result<Option<State>, Failure>)>;
 
-/// The running operations of one coordinator, by group.
+/// What one coordinator's groups may have in flight to the share coordinators.
 #[derive(Debug, Default)]
 pub(in crate::group) struct Pending {
+    /// The running operations, by group.
     operations: BTreeMap<Text, Operation>,
+    /// The highest epoch of the deleted groups that were replayed. Requests with it may still be retried.
+    pub deleted_epoch_max: i32,
 }
 
 #[derive(Debug)]
@@ -159,10 +166,15 @@ fn complete(groups: &mut Groups, step: &mut Step, id: Text, replies: Vec<share_s
         code: failure.code,
         message: failure.message.map(|text| text.to_string()),
     };
-    let results =
-        ops.into_iter().zip(replies).map(|((partition, _), reply)| (partition, reply.map_err(failure))).collect();
+    let is_fenced = replies.iter().any(|reply| matches!(reply, Err(it) if it.code == ErrorCode::FENCED_STATE_EPOCH));
+    let results = ops.iter().zip(replies).map(|((partition, _), reply)| (*partition, reply.map_err(failure))).collect();
     let group = groups.get_mut(&id).and_then(|group| group.as_modern_mut::<Group>());
     match (kind, group) {
+        // Either this coordinator is deposed, and cannot commit the record, or the group has lost its latest records.
+        (kind, Some(group)) if is_fenced && matches!(ops[0].1, Op::Delete(Some(_))) => {
+            step.out.records.push(group.epoch_record(group.epoch, group.metadata_hash));
+            start(step, &id, kind, ops.into_iter().map(|(partition, _)| (partition, Op::Delete(None))).collect());
+        }
         (Kind::Initialize { retry_at }, Some(group)) => group.initialized(step, retry_at, results),
         (Kind::Verify { retry_at }, Some(group)) => group.verified(step, retry_at, results),
         (Kind::Initialize { .. } | Kind::Verify { .. }, None) => {}

@@ -1,7 +1,7 @@
 //! The state of one share group.
 
 use super::command::{Member, Partitions, Subscription};
-use crate::group::cluster::Topic;
+use crate::group::{Step, cluster::Topic, modern::INITIAL_EPOCH};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 use types::{Instant, PartitionIndex, Text, Timestamp, TopicId, TopicPartition};
@@ -9,7 +9,7 @@ use types::{Instant, PartitionIndex, Text, Timestamp, TopicId, TopicPartition};
 #[derive(Debug, Default, PartialEq)]
 pub(in crate::group) struct Group {
     pub(super) id: Text,
-    pub(super) epoch: i32,
+    pub epoch: i32,
     pub(super) metadata_hash: i64,
     pub(super) members: BTreeMap<Text, Member>,
     /// The number of members that subscribe to each topic.
@@ -47,8 +47,10 @@ pub(super) struct Volatile {
 }
 
 impl Group {
-    pub(super) fn next_epoch(&self) -> i32 {
-        self.epoch.saturating_add(1)
+    /// A new group skips the epochs that a deleted one with its id may have used as state epochs.
+    pub(super) fn next_epoch(&self, step: &Step) -> i32 {
+        let skipped = if self.epoch == INITIAL_EPOCH { step.share.deleted_epoch_max } else { 0 };
+        self.epoch.max(skipped).saturating_add(1)
     }
 
     /// Adds or changes a member, or removes it.

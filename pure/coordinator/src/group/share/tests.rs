@@ -16,12 +16,14 @@ struct World {
     state: share_state::Coordinator,
     /// The epoch and the partitions of each member.
     members: BTreeMap<Text, (i32, Partitions)>,
+    /// Commands that their sender still retries.
+    delayed: Vec<share_state::Command>,
 }
 
 impl World {
     fn new() -> World {
         let groups = Fixture::new();
-        World { state: empty_state(&groups), groups, members: BTreeMap::new() }
+        World { state: empty_state(&groups), groups, members: BTreeMap::new(), delayed: Vec::new() }
     }
 
     fn heartbeat(&mut self, member: &str, epoch: Option<i32>, topics: Option<&[&str]>) -> Reply {
@@ -125,6 +127,11 @@ impl World {
                 self.send(Command::DeleteOffsets { group: GROUP, topics })
             }
             "delete-group" => return self.delete_group().map(|reply| format!("{reply:?}")),
+            "arrive" => {
+                let delayed = std::mem::take(&mut self.delayed).into_iter();
+                let codes = delayed.map(|command| self.call(command).err().map_or(ErrorCode::NONE, |it| it.code));
+                return Some(format!("{:?}", codes.collect::<Vec<_>>()));
+            }
             "state" => {
                 let show = |(key, state): (&Key, &share_state::State)| {
                     format!("{}@{}/{}", self.name(&key.partition), state.start_offset, state.state_epoch)
@@ -146,6 +153,12 @@ impl World {
                     "persist-first" => {
                         let mut is_first = true;
                         self.persist(|| (std::mem::take(&mut is_first), true));
+                    }
+                    "delay" => self.delayed.extend(self.groups.effects.drain(..).flat_map(|it| it.commands)),
+                    "newer-state" => {
+                        let key = Key { group: GROUP, partition: self.partition(words[1], 0) };
+                        let op = share_state::Op::Initialize { state_epoch: 99, start_offset: Offset::ZERO };
+                        self.call(share_state::Command { key, op }).unwrap();
                     }
                     "lose-state" => self.state = empty_state(&self.groups),
                     "fail-append" => self.groups.fail_append = true,
@@ -407,6 +420,52 @@ fn an_interrupted_deletion_keeps_the_group_and_can_be_repeated() {
             describe: Empty epoch=2/1 []
             persist: DeleteGroups([("g", NONE)])
             describe: GROUP_ID_NOT_FOUND
+            state: []
+        "#]],
+    );
+}
+
+#[test]
+fn the_commands_of_a_deposed_coordinator_leave_the_next_group_with_that_id_alone() {
+    check(
+        "topic t 1; reset t 0 5; persist; reset t 0 9; delay; reload; delete-group; delay; reload; delete-group; \
+         persist; reload; join a t; persist; arrive; state",
+        expect![[r#"
+            persist: altered, errors []
+            reload: NOT_COORDINATOR
+            reload: DeleteGroups([("g", NOT_COORDINATOR)])
+            persist: DeleteGroups([("g", NONE)])
+            join a t: epoch=4 next=50 []
+            arrive: [FENCED_STATE_EPOCH, FENCED_STATE_EPOCH]
+            state: ["t0@-1/4"]
+        "#]],
+    );
+}
+
+#[test]
+fn a_late_deletion_of_offsets_keeps_those_that_were_set_since() {
+    check(
+        "topic t 1; reset t 0 5; persist; delete-offsets t; delay; reload; reset t 0 7; persist; arrive; state",
+        expect![[r#"
+            persist: altered, errors []
+            reload: NOT_COORDINATOR
+            persist: altered, errors []
+            arrive: [FENCED_STATE_EPOCH]
+            state: ["t0@7/3"]
+        "#]],
+    );
+}
+
+#[test]
+fn state_that_is_newer_than_its_group_is_deleted_only_after_another_commit() {
+    check(
+        "topic t 2; reset t 0 5; persist; newer-state t; delete-group; fail-append; persist; persist; wait 5000; state; \
+         delete-group; persist; persist; state",
+        expect![[r#"
+            persist: altered, errors []
+            wait 5000: DeleteGroups([("g", COORDINATOR_NOT_AVAILABLE)])
+            state: ["t0@0/99"]
+            persist: DeleteGroups([("g", NONE)])
             state: []
         "#]],
     );
