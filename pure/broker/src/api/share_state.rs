@@ -86,7 +86,7 @@ handler! {
 
 handler! {
     start_delete(DeleteShareGroupStateRequest) -> delete::{DeleteShareGroupStateResponse, DeleteStateResult},
-    |data| Op::Delete(tagged(&data.unknown_tagged_fields, GROUP_EPOCH_TAG).map(i32::from_be_bytes))
+    |data| tagged(&data.unknown_tagged_fields, GROUP_EPOCH_TAG).map(i32::from_be_bytes).map_or(Op::Delete, Op::DeleteUpTo)
 }
 
 handler! {

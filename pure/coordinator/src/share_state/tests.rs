@@ -148,7 +148,7 @@ fn check(script: &str, expected: Expect) {
                     batches,
                 })
             }
-            "delete" => Op::Delete(Some(state_epoch)),
+            "delete" => Op::DeleteUpTo(state_epoch),
             "summary" => Op::Summarize,
             other => {
                 match other {
@@ -410,7 +410,7 @@ fn random_requests_match_a_model_and_survive_pruning() {
                     models.insert(key, (start, BTreeMap::new()));
                 }
                 (1, _) => {
-                    fixture.call(&key, Op::Delete(None)).unwrap();
+                    fixture.call(&key, Op::Delete).unwrap();
                     models.remove(&key);
                 }
                 (2, _) => fixture.reload(),

@@ -58,7 +58,7 @@ impl Kind {
             Op::Initialize { .. } => Kind::Initialize,
             Op::Read { .. } => Kind::Read,
             Op::Write(_) => Kind::Write,
-            Op::Delete(_) => Kind::Delete,
+            Op::Delete | Op::DeleteUpTo(_) => Kind::Delete,
             Op::Summarize => Kind::Summarize,
         }
     }
@@ -111,9 +111,13 @@ pub(crate) fn encode(context: &Context, to: &Address, kind: Kind, group: &Text, 
             delivery_complete_count: state.delivery_complete_count,
             state_batches: state.batches.iter().map(|batch| encode_batch!(batch, write)).collect()
         }),
-        Kind::Delete => request!(DeleteShareGroupStateRequest, delete::DeleteStateData, Op::Delete(epoch) => {
-            unknown_tagged_fields: tagged_fields(epoch.map(|epoch| (GROUP_EPOCH_TAG, epoch.to_be_bytes())))
-        }),
+        Kind::Delete => {
+            request!(DeleteShareGroupStateRequest, delete::DeleteStateData, op @ (Op::Delete | Op::DeleteUpTo(_)) => {
+                unknown_tagged_fields: tagged_fields(
+                    if let Op::DeleteUpTo(epoch) = op { Some((GROUP_EPOCH_TAG, epoch.to_be_bytes())) } else { None }
+                )
+            })
+        }
         Kind::Summarize => {
             request!(ReadShareGroupStateSummaryRequest, summary::ReadStateSummaryData, Op::Summarize => {})
         }
