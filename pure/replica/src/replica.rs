@@ -117,7 +117,7 @@ const FULL_MS: u64 = 10_000;
 impl<D: Disk> Replica<D> {
     /// A replica without a known leader. `high_watermark` is the checkpointed one, or 0.
     pub fn open(mut log: Log<D>, me: NodeId, high_watermark: Offset) -> Replica<D> {
-        let high_watermark = high_watermark.clamp(log.local_start_offset(), log.end_offset());
+        let high_watermark = high_watermark.clamp(log.committed_offset(), log.end_offset());
         log.set_high_watermark(high_watermark);
         log.set_follows(true);
         Replica::new(Ok(log), me, high_watermark)

@@ -245,6 +245,23 @@ impl<D: Disk> Log<D> {
         std::mem::take(&mut self.unconfirmed_batches)
     }
 
+    /// Raises the high watermark over the last compaction gap in which an epoch starts, unless `committed` is beyond it already.
+    ///
+    /// Compaction removes only committed records, but a crash can lose the checkpoint that says so. The epoch may start too early in
+    /// such a gap, and an election would then take this log for one that has diverged from a shorter one.
+    pub(super) fn commit_compacted_offsets(&mut self, committed: Offset) -> Result<(), Error> {
+        let (epochs, local_start) = (self.epochs.entries(), self.local_start_offset());
+        let from = epochs.partition_point(|(_, start)| *start <= committed).saturating_sub(1);
+        let starts = Vec::from_iter(epochs[from..].iter().map(|(_, start)| *start).filter(|it| *it >= local_start));
+        for start in starts.into_iter().rev() {
+            if let Some((_, first)) = self.seek(start)?.filter(|(_, it)| it.header.base_offset > start) {
+                self.high_watermark = first.header.base_offset;
+                break;
+            }
+        }
+        Ok(())
+    }
+
     /// The batches on both sides of the `starts` of epochs, if they are within `offsets`.
     fn batches_beside(
         &mut self,

@@ -37,6 +37,8 @@ pub struct Survey {
     pub(super) last: Option<Anchor>,
     /// The offset after the last records that compaction may have removed.
     pub(super) compacted_to: Offset,
+    /// The offset after the last batch that follows a compaction gap.
+    committed_to: Offset,
     pub(super) epochs: Epochs,
     pub(super) stored_epochs: StoredEpochs,
     pub(super) is_compacted: bool,
@@ -119,6 +121,12 @@ impl Survey {
     #[must_use]
     pub fn end_offset(&self) -> Offset {
         self.end
+    }
+
+    /// Compaction has passed the records below, so they were committed, even if a crash has lost the checkpoint that said so.
+    #[must_use]
+    pub fn committed_offset(&self) -> Offset {
+        self.committed_to
     }
 
     /// The first offset of each leader epoch among the intact batches, and the gaps that compaction has left between them.
@@ -591,6 +599,9 @@ impl<D: Disk> Surveyor<'_, D> {
         }
         if is_after_gap || header.lacks_records() {
             survey.compacted_to = header.next_offset();
+        }
+        if is_after_gap && survey.is_compacted {
+            survey.committed_to = header.next_offset();
         }
         survey.epochs.assign(header.leader_epoch, base);
         (survey.end, survey.last) = (header.next_offset().max(survey.start), Some(Anchor::of(header)));

@@ -243,12 +243,12 @@ impl<'a> Comparison<'a> {
         candidate.log.contains(other, end) || self.supersedes(candidate, other, end)
     }
 
-    /// Whether a candidate has a higher epoch below `end` than `other`, and committed records beyond it. That is no divergence: in a
+    /// Whether a candidate has a higher epoch below `end` than `other`, and has committed all those offsets. That is no divergence: in a
     /// gap that compaction left, a log that was copied or has lost its epochs starts the next epoch too early.
     fn supersedes(&self, candidate: &Candidate, other: &LogReport, end: Offset) -> bool {
         let log = candidate.log;
         let is_committed =
-            self.known_committed_offset(candidate).is_some_and(|committed| committed.min(log.end_offset) > end);
+            self.known_committed_offset(candidate).is_some_and(|committed| committed.min(log.end_offset) >= end);
         is_committed && log.epoch_below(end) > other.epoch_below(end)
     }
 
@@ -424,6 +424,14 @@ mod tests {
         let logs = [log(&[(0, 0)], 52, 52), log(&[(0, 0)], 50, 52), log(&[(0, 0), (1, 48)], 90, 90)];
         for is_eligible in [false, true] {
             assert_eq!(winner(&logs, is_eligible), Some(NodeId(2)));
+        }
+    }
+
+    #[test]
+    fn a_log_that_has_committed_only_its_compacted_gap_wins_against_one_that_ends_there() {
+        for (end, is_eligible) in [(50, false), (50, true), (53, false), (53, true)] {
+            let logs = [log(&[(0, 0)], 40, end), log(&[(0, 0)], 40, 45), log(&[(0, 0), (1, 48)], 53, 90)];
+            assert_eq!(winner(&logs, is_eligible), Some(NodeId(2)), "{end}");
         }
     }
 

@@ -43,7 +43,7 @@ impl Repair {
     /// What it has found, and the offset below which the replica's records were committed.
     pub fn survey(&self) -> Option<(&Survey, Offset)> {
         let survey = self.plan.survey.as_ref().filter(|_| !matches!(self.stage, Stage::Finishing(..)))?;
-        Some((survey, self.committed_offset))
+        Some((survey, self.committed_offset.max(survey.committed_offset())))
     }
 
     pub fn is_start_in_doubt(&self) -> bool {

@@ -212,3 +212,55 @@ fn a_repair_corrects_an_epoch_that_a_copy_has_started_within_a_gap() {
         assert_eq!(cluster.health_issues(node), [], "{}", cluster.lines.join("\n"));
     }
 }
+
+#[test]
+fn a_log_that_ends_within_a_gap_of_a_longer_one_does_not_win_an_election() {
+    for (end, is_damaged) in [(3, false), (5, false), (7, true)] {
+        let settings =
+            [("log.cleaner.min.cleanable.ratio", "0.01"), ("log.flush.offset.checkpoint.interval.ms", "5000")];
+        let (mut cluster, value) = (Cluster::empty(true, &settings), "v".repeat(VALUE_BYTES));
+        let write = |cluster: &mut Cluster, keys: &[&str]| {
+            let leader = cluster.leader();
+            keys.iter()
+                .for_each(|key| assert!(produce_record(cluster, leader, "t", 0, (Some(key), Some(&value))).is_ok()));
+        };
+        let lag = [("log.cleaner.min.compaction.lag.ms", "9000000000000")];
+        alter_configs(&mut cluster, 1, (Broker, "1"), &lag).expect("it is valid");
+        alter_configs(&mut cluster, 1, (Topic, "t"), &[("cleanup.policy", "compact")]).expect("it is valid");
+        write(&mut cluster, &["first"]);
+        cluster.sleep_ms(6000);
+        let in_root = |node| Vec::from_iter(cluster.disk(node).files().into_iter().filter(|it| !it.0.contains('/')));
+        let outdated = NODES.map(in_root);
+        // Compaction removes the offsets 1 to 4, or to 7, and the next epoch begins at 5.
+        write(&mut cluster, &["a", "a", "a", "a"]);
+        let leader = cluster.leader();
+        cluster.kill(leader);
+        cluster.start_all(&[leader]);
+        write(&mut cluster, if is_damaged { &["a", "a", "a", "a"] } else { &["a", "x", "y", "z"] });
+        write(&mut cluster, &["b", "c", "d", "e", "f"]);
+        cluster.sleep_ms(70_000);
+        assert_eq!(offsets(&cluster, 3)[..2], [0, if is_damaged { 8 } else { 5 }]);
+        // Broker 1 is the last in-sync replica. All lose their newer checkpoints, and two their later records.
+        for node in [2, 3] {
+            cluster.kill(node);
+            cluster.sleep_ms(15_000);
+        }
+        cluster.kill(1);
+        for (node, files) in NODES.into_iter().zip(outdated) {
+            files.iter().for_each(|(path, bytes)| cluster.disk(node).write_small(path, bytes, true).expect("it works"));
+        }
+        for (node, end) in [(1, end), (2, 1)] {
+            let (path, position) = cluster.locate(node, end);
+            cluster.remove_segment(node, 10);
+            cluster.disk(node).open(&path, Open::Write).and_then(|file| file.truncate(position)).expect("it works");
+        }
+        cluster.disk(3).remove("t-0/leader-epoch-checkpoint").expect("the disk works");
+        if is_damaged {
+            cluster.flip(3, 11, 500);
+        }
+        cluster.start_all(&NODES);
+        cluster.sleep_ms(40_000);
+        let expected = if is_damaged { -1 } else { 3 };
+        assert_eq!(cluster.leader(), expected, "{end}: {}", cluster.lines.join("\n"));
+    }
+}
