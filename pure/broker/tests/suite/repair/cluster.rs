@@ -87,6 +87,15 @@ impl Cluster {
         self.disks[usize::try_from(node - 1).expect("a node id")][0] = MemoryDisk::new(99).named(ROOTS[0]);
     }
 
+    /// The files in the root of the log directory.
+    pub fn checkpoints(&self, node: i32) -> Vec<(String, Vec<u8>)> {
+        self.disk(node).files().into_iter().filter(|(path, _)| !path.contains('/')).collect()
+    }
+
+    pub fn restore(&self, node: i32, files: &[(String, Vec<u8>)]) {
+        files.iter().for_each(|(path, bytes)| self.disk(node).write_small(path, bytes, true).expect("the disk works"));
+    }
+
     /// In this order.
     pub fn stop_all(&mut self, nodes: [i32; 3]) {
         for node in nodes {

@@ -229,8 +229,7 @@ fn a_log_that_ends_within_a_gap_of_a_longer_one_does_not_win_an_election() {
         alter_configs(&mut cluster, 1, (Topic, "t"), &[("cleanup.policy", "compact")]).expect("it is valid");
         write(&mut cluster, &["first"]);
         cluster.sleep_ms(6000);
-        let in_root = |node| Vec::from_iter(cluster.disk(node).files().into_iter().filter(|it| !it.0.contains('/')));
-        let outdated = NODES.map(in_root);
+        let outdated = NODES.map(|node| cluster.checkpoints(node));
         // Compaction removes the offsets 1 to 4, or to 7, and the next epoch begins at 5.
         write(&mut cluster, &["a", "a", "a", "a"]);
         let leader = cluster.leader();
@@ -246,9 +245,7 @@ fn a_log_that_ends_within_a_gap_of_a_longer_one_does_not_win_an_election() {
             cluster.sleep_ms(15_000);
         }
         cluster.kill(1);
-        for (node, files) in NODES.into_iter().zip(outdated) {
-            files.iter().for_each(|(path, bytes)| cluster.disk(node).write_small(path, bytes, true).expect("it works"));
-        }
+        NODES.into_iter().zip(outdated).for_each(|(node, files)| cluster.restore(node, &files));
         for (node, end) in [(1, end), (2, 1)] {
             let (path, position) = cluster.locate(node, end);
             cluster.remove_segment(node, 10);

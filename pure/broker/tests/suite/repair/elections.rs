@@ -673,26 +673,23 @@ fn a_follower_whose_last_batch_has_taken_on_a_later_epoch_of_its_leader_is_copie
 #[test]
 fn a_follower_compares_the_epochs_that_a_power_loss_has_left_unconfirmed_with_its_leader() {
     // Nothing flips, the last batch of an epoch takes on the next one, or the first batch the previous one.
-    for flipped in [None, Some(26), Some(27)] {
-        let mut cluster = Cluster::start(true, &[("log.flush.offset.checkpoint.interval.ms", "600000")]);
-        cluster.write(2);
+    for (checkpointed, flipped) in [(25, None), (25, Some(26)), (25, Some(27)), (27, Some(26))] {
+        let mut cluster = Cluster::start(true, &[]);
         let (leader, [follower, _]) = (cluster.leader(), cluster.followers());
-        cluster.stop(follower);
-        cluster.kill(follower);
-        for node in [leader, follower] {
+        cluster.write(checkpointed - 25);
+        cluster.sleep_ms(6000);
+        let outdated = cluster.checkpoints(follower);
+        cluster.write(27 - checkpointed);
+        for node in [follower, leader] {
             cluster.kill(node);
             cluster.start_all(&[node]);
         }
-        // The follower's checkpoints predate the new epoch.
-        let outdated =
-            Vec::from_iter(cluster.disk(follower).files().into_iter().filter(|(path, _)| !path.contains('/')));
         cluster.write(3);
         cluster.kill(follower);
-        let disk = cluster.disk(follower);
-        outdated.iter().for_each(|(path, bytes)| disk.write_small(path, bytes, true).expect("the disk works"));
+        cluster.restore(follower, &outdated);
+        let (disk, log) = (cluster.disk(follower), cluster.log(follower));
         disk.write_small("t-0/leader-epoch-checkpoint", b"", true).expect("the disk works");
-        let epochs =
-            Vec::from_iter(record::Batches::new(&cluster.log(follower)).flatten().map(|it| it.0.leader_epoch.0));
+        let epochs = Vec::from_iter(record::Batches::new(&log).flatten().map(|(header, _)| header.leader_epoch.0));
         let mask = u8::try_from(epochs[26] ^ epochs[27]).expect("it is small");
         assert_ne!(mask, 0);
         if let Some((path, position)) = flipped.map(|offset| cluster.locate(follower, offset)) {

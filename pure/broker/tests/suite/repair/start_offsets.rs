@@ -154,21 +154,21 @@ fn an_unclean_election_keeps_the_start_offset_that_a_repair_has_learned() {
 fn an_election_does_not_wait_for_the_repair_of_records_that_the_other_replicas_have_deleted() {
     let mut cluster = Cluster::start(true, &[]);
     lead(&mut cluster, 1);
-    // Broker 3 misses the deletion, and is left with the only copy of the last record.
-    cluster.stop(3);
+    // Broker 3 misses the deletion, and has one more record than the others.
     cluster.kill(3);
+    let ((path, position), log) = (cluster.locate(3, 24), cluster.log(3));
+    let (_, last) = record::Batches::new(&log).flatten().last().expect("it has records");
+    let file = cluster.disk(3).open(&path, Open::Write).expect("it exists");
+    file.write_at(position + last.len() as u64, &[&25_i64.to_be_bytes(), &last[8..]]).expect("the disk works");
+    cluster.acknowledged.push(cluster.acknowledged[24].clone());
+    cluster.remove_segment(3, 10);
+    cluster.sleep_ms(15_000);
     delete_records(&mut cluster, "t", 20);
     cluster.sleep_ms(6000);
-    cluster.flip(3, 4, 500);
-    cluster.remove_segment(3, 10);
-    for node in [2, 1] {
-        cluster.stop(node);
-        cluster.kill(node);
-        cluster.flip(node, 24, 500);
-    }
-    cluster.start_all(&NODES);
-    assert_ne!(cluster.leader(), -1, "{:#?}", cluster.lines);
-    let leader = cluster.leader();
-    assert_eq!(fetch_from(&mut cluster, leader, "t", 0, 19), Err(ErrorCode::OFFSET_OUT_OF_RANGE));
-    assert!(fetch_from(&mut cluster, leader, "t", 0, 24).is_ok_and(|values| values[0] == cluster.acknowledged[24]));
+    cluster.stop(2);
+    cluster.kill_all();
+    cluster.start_all(&[3, 2, 1]);
+    assert_eq!(cluster.leader(), 3, "{:#?}", cluster.lines);
+    assert_eq!(fetch_from(&mut cluster, 3, "t", 0, 19), Err(ErrorCode::OFFSET_OUT_OF_RANGE));
+    assert!(fetch_from(&mut cluster, 3, "t", 0, 20).is_ok_and(|values| values == cluster.acknowledged[20..]));
 }
