@@ -254,7 +254,7 @@ impl<D: Disk> Log<D> {
         let from = epochs.partition_point(|(_, start)| *start <= committed).saturating_sub(1);
         let starts = Vec::from_iter(epochs[from..].iter().map(|(_, start)| *start).filter(|it| *it >= local_start));
         for start in starts.into_iter().rev() {
-            if let Some((_, first)) = self.seek(start)?.filter(|(_, it)| it.header.base_offset > start) {
+            if let Some((_, first)) = self.seek_in_order(start)?.filter(|(_, it)| it.header.base_offset > start) {
                 self.high_watermark = first.header.base_offset;
                 break;
             }

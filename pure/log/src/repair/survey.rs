@@ -591,6 +591,8 @@ impl<D: Disk> Surveyor<'_, D> {
                 self.survey.epochs.assign(*epoch, *start);
             }
         }
+        // Kafka's cleaner also leaves gaps between segments.
+        let skips_offsets = !self.is_open() && self.recent.last().is_some_and(|last| last.next_offset() < base);
         let survey = &mut *self.survey;
         let mut is_after_gap = base > after.max(survey.start);
         for hole in survey.holes.iter_mut().rev().take_while(|hole| hole.anchor.is_none()) {
@@ -602,7 +604,7 @@ impl<D: Disk> Surveyor<'_, D> {
         if is_after_gap || header.lacks_records() {
             survey.compacted_to = header.next_offset();
         }
-        if is_after_gap && survey.is_compacted {
+        if (is_after_gap || skips_offsets) && survey.is_compacted {
             survey.committed_to = header.next_offset();
         }
         survey.epochs.assign(header.leader_epoch, base);
