@@ -40,7 +40,7 @@ pub(crate) fn start(shard: &mut Shard, request: Request, body: AddPartitionsToTx
         return respond(&request, &topics, |place| not_attempted(&faults, place));
     }
     let producer = producer(body.v3_and_below_producer_id, body.v3_and_below_producer_epoch);
-    add(shard, (&id, producer), places, move |shard, code| {
+    add(shard, (request.slot.connection, &id, producer), places, move |shard, code| {
         let code = as_known(&request, 2, code);
         shard.context.metrics.error(request.key, code);
         respond(&request, &topics, |_| code)

@@ -23,6 +23,9 @@ pub(crate) fn start(shard: &mut Shard, request: Request, body: EndTxnRequest) ->
         bumps_epoch: request.version >= 5,
         fresh: None,
     };
+    if shard.context.node.producer_connections.is_replaced((&id, end.producer), request.slot.connection) {
+        return Step::Close("an EndTxn request arrived on a connection that its producer has replaced".to_owned());
+    }
     coordinate(shard, &id, Command::End(end), move |shard, reply| match reply {
         Ok(Reply::End(Ok(producer))) => request.reply(&EndTxnResponse {
             producer_id: producer.id.0,

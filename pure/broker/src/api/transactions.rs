@@ -2,6 +2,7 @@
 
 use super::{ControllerOp, Outcome, Request, Shard, ShardOp, Step};
 use crate::coordinators::Transactions;
+use crate::interface::ConnId;
 use crate::membership::producer_ids;
 use ::metadata::controller::Reply as Decided;
 use ::metadata::upgrade::TRANSACTIONS;
@@ -107,10 +108,11 @@ pub(super) fn with_topic(
 /// Adds partitions to a transaction, for a client that adds them explicitly.
 pub(super) fn add(
     shard: &mut Shard,
-    (id, producer): (&Text, Producer),
+    (connection, id, producer): (ConnId, &Text, Producer),
     partitions: BTreeSet<NamedPartition>,
     then: impl FnOnce(&mut Shard, ErrorCode) -> Step + Send + 'static,
 ) -> Step {
+    shard.context.node.producer_connections.note((id, producer), connection);
     let add = AddPartitions { id: id.detached(), producer, partitions, bumps_epoch: false, is_patient: true };
     coordinate(shard, id, Command::AddPartitions(add), |shard, reply| {
         let code = match reply {

@@ -140,6 +140,7 @@ pub(crate) fn boot(
         follower_session_bytes: Arc::default(),
         has_lagging_shard: Arc::default(),
         repeated_attempts: Arc::new(crate::interface::forward_attempts::RepeatedAttempts::new()),
+        producer_connections: Arc::new(crate::interface::producer_connections::ProducerConnections::new()),
         cleaner_schedule: Default::default(),
         id: owner.node_id,
         cluster_id: owner.cluster_id.clone(),

@@ -20,6 +20,7 @@ pub(crate) mod loggers;
 pub(crate) mod metrics;
 pub(crate) mod node;
 pub(crate) mod operation;
+pub(crate) mod producer_connections;
 pub(crate) mod rack_traffic;
 pub(crate) mod repair;
 pub(crate) mod rpc;
@@ -63,7 +64,7 @@ impl<D, T> Independent<T> for D {
     type Type = T;
 }
 
-/// Identifies a connection. Unique within the process.
+/// Identifies a connection. Unique within the process, and higher for one that was accepted later.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ConnId(pub u64);
 

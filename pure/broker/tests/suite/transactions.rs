@@ -217,3 +217,22 @@ fn the_markers_of_a_restarted_coordinator_are_not_taken_for_late_ones() {
     assert_eq!(producer.brokers.take_requests::<WriteTxnMarkersRequest>().len(), 1);
     assert_eq!(producer.outcome(), (4, Vec::new()));
 }
+
+#[test]
+fn an_end_request_that_arrives_after_its_retry_does_not_end_the_next_transaction() {
+    let mut producer = OldProducer::start();
+    for shard in [0, 1] {
+        producer.begin();
+        let stalled = producer.brokers.connect_to_shard(1, shard);
+        producer.end(true);
+        let second = producer.begin();
+        let (producer_id, producer_epoch) = (producer.id, producer.epoch);
+        let late =
+            message!(EndTxnRequest { transactional_id: "x".into(), producer_id, producer_epoch, committed: true });
+        producer.brokers.send(stalled, 3, &late);
+        producer.brokers.sleep_ms(1000);
+        assert_eq!(producer.outcome().0, second, "the second transaction is still open");
+        producer.end(false);
+        assert_eq!(producer.outcome().1.last(), Some(&second));
+    }
+}
