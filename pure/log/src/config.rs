@@ -91,6 +91,47 @@ types::with_defaults! {
     }
 }
 
+/// Builds a [`Config`] from a topic's settings. `$read!("NAME")` is the value of one, and `$others` are the fields that
+/// depend on several settings or on the broker.
+///
+/// This crate cannot depend on `metadata`, which defines the settings. The macro expands in the broker, where the compiler
+/// checks each name and type.
+#[doc(hidden)]
+#[macro_export]
+macro_rules! config_from_settings {
+    ($read:ident, { $($others:tt)* }) => {{
+        /// The default and maximum of `max.decompressed.message.bytes`.
+        const UNLIMITED_RECORD_BYTES: u32 = 2_147_483_639;
+        let ms = |value: i64| u64::try_from(value).unwrap_or(u64::MAX);
+        let never = |value: i64| if value == i64::MAX { u64::MAX } else { ms(value) };
+        let bound = |value: i64| u64::try_from(value).ok();
+        let bytes = |value: i64| u32::try_from(value).unwrap_or(0);
+        $crate::Config {
+            segment_ms: never($read!("segment.ms")),
+            segment_jitter_ms: ms($read!("segment.jitter.ms")),
+            segment_index_bytes: bytes($read!("segment.index.bytes")),
+            index_interval_bytes: bytes($read!("index.interval.bytes")),
+            retention_ms: bound($read!("retention.ms")),
+            retention_bytes: bound($read!("retention.bytes")),
+            file_delete_delay_ms: ms($read!("file.delete.delay.ms")),
+            flush_messages: never($read!("flush.messages")),
+            flush_ms: never($read!("flush.ms")),
+            min_insync_replicas: u32::try_from($read!("min.insync.replicas")).unwrap_or(1),
+            preallocate: $read!("preallocate"),
+            min_cleanable_dirty_ratio: $read!("min.cleanable.dirty.ratio"),
+            min_compaction_lag_ms: ms($read!("min.compaction.lag.ms")),
+            max_compaction_lag_ms: never($read!("max.compaction.lag.ms")),
+            delete_retention_ms: ms($read!("delete.retention.ms")),
+            max_message_bytes: bytes($read!("max.message.bytes")),
+            max_decompressed_message_bytes: Some(bytes($read!("max.decompressed.message.bytes")))
+                .filter(|bytes| *bytes < UNLIMITED_RECORD_BYTES),
+            timestamp_before_max_ms: never($read!("message.timestamp.before.max.ms")),
+            timestamp_after_max_ms: never($read!("message.timestamp.after.max.ms")),
+            $($others)*
+        }
+    }};
+}
+
 impl Config {
     /// What a batch must satisfy to be appended. Only those of producers are held to the topic's settings.
     #[must_use]

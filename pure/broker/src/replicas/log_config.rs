@@ -8,9 +8,6 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use types::{Text, TopicId};
 
-/// The default and maximum of `max.decompressed.message.bytes`.
-const UNLIMITED_RECORD_BYTES: u32 = 2_147_483_639;
-
 /// The configurations of topics that have partitions here, each shared by its logs.
 pub(super) struct Configs {
     by_topic: BTreeMap<TopicId, Arc<log::Config>>,
@@ -36,49 +33,30 @@ impl Configs {
     }
 }
 
-/// Converts a topic's configuration to the log's. A new setting is read here with `Settings::of_topic`, and needs no field in
-/// `TopicConfig`.
+/// Supplies the fields that depend on several settings or on the broker. One that holds a single topic setting is read
+/// beside its definition, in `log::config_from_settings!`.
 fn log_config(context: &Context, name: &Text, has_bucket: bool) -> log::Config {
     let (live, overrides) = (&context.settings, context.image.topic_overrides(name));
     let topic = &TopicConfig::effective(&live.values, overrides);
     let mut remote = remote_config(name, topic);
     remote.uploads &= has_bucket;
-    let ms = |value: i64| u64::try_from(value).unwrap_or(u64::MAX);
-    let never = |value: i64| if value == i64::MAX { u64::MAX } else { ms(value) };
-    let bound = |value: i64| u64::try_from(value).ok();
-    let bytes = |value: i32| u32::try_from(value).unwrap_or(0);
-    log::Config {
-        segment_bytes: bytes(topic.segment_bytes),
-        segment_ms: never(topic.segment_ms),
-        segment_jitter_ms: ms(topic.segment_jitter_ms),
-        segment_index_bytes: bytes(topic.segment_index_bytes),
-        index_interval_bytes: bytes(topic.index_interval_bytes),
-        retention_ms: bound(topic.retention_ms),
-        retention_bytes: bound(topic.retention_bytes),
-        file_delete_delay_ms: ms(topic.file_delete_delay_ms),
-        min_insync_replicas: u32::try_from(topic.min_insync_replicas).unwrap_or(1),
-        flush_messages: never(topic.flush_messages),
-        flush_ms: never(topic.flush_ms),
-        preallocate: topic.preallocate,
+    macro_rules! read {
+        ($name:literal) => {
+            live.values.of_topic(overrides, setting!(Topic, $name))
+        };
+    }
+    log::config_from_settings!(read, {
+        segment_bytes: u32::try_from(topic.segment_bytes).unwrap_or(0),
         cleanup: cleanup(topic),
-        min_cleanable_dirty_ratio: topic.min_cleanable_dirty_ratio,
-        min_compaction_lag_ms: ms(topic.min_compaction_lag_ms),
-        max_compaction_lag_ms: never(topic.max_compaction_lag_ms),
-        delete_retention_ms: ms(topic.delete_retention_ms),
-        max_message_bytes: bytes(topic.max_message_bytes),
-        max_decompressed_message_bytes: Some(bytes(topic.max_decompressed_message_bytes))
-            .filter(|bytes| *bytes < UNLIMITED_RECORD_BYTES),
         compression: codec(topic.compression),
         timestamp_type: if topic.log_append_time { TimestampType::LogAppendTime } else { TimestampType::CreateTime },
-        timestamp_before_max_ms: never(topic.message_timestamp_before_max_ms),
-        timestamp_after_max_ms: never(topic.message_timestamp_after_max_ms),
         producer_id_expiration_ms: live.unsigned(setting!("producer.id.expiration.ms")),
         producer_id_expiration_check_interval_ms: live.unsigned(setting!("producer.id.expiration.check.interval.ms")),
         clock_uncertainty_ms: context.time.uncertainty_ms(),
         cleaner_enable: live.get(setting!("log.cleaner.enable")),
         cleaner_dedupe_buffer_bytes: live.unsigned(setting!("log.cleaner.dedupe.buffer.size")),
         remote,
-    }
+    })
 }
 
 pub(crate) fn cleanup(topic: &TopicConfig) -> Cleanup {
