@@ -37,7 +37,7 @@ impl Configuration {
 }
 
 /// The configured voters apply only to a new cluster, so nodes that have each run alone never find each other.
-pub(crate) fn ignored_voters(context: &Context, voters: &[NodeId]) -> Option<HealthIssue> {
+pub(super) fn ignored_voters(context: &Context, voters: &[NodeId]) -> Option<HealthIssue> {
     let (me, listed) = (context.node.id, context.given.get(setting!(VOTERS)).len());
     (listed > 1 && voters == [me] && context.is_only_broker()).then(|| {
         let text = format!(

@@ -9,9 +9,6 @@ mod refused_clients;
 mod registry_memory;
 mod unauthenticated_clients;
 
-pub(crate) use configuration::ignored_voters;
-pub(crate) use registry_memory::registry_memory;
-
 use crate::context::{Context, Deadline};
 use crate::interface::Level;
 use crate::interface::metrics::HealthIssue;
@@ -22,6 +19,7 @@ use metadata::config::RETENTION_PAUSED;
 use metadata::health;
 use refused_clients::RefusedClients;
 use std::collections::{BTreeMap, BTreeSet};
+use types::NodeId;
 use unauthenticated_clients::UnauthenticatedClients;
 
 /// The time between health checks.
@@ -40,6 +38,25 @@ pub(crate) struct Health {
 }
 
 impl Health {
+    /// Runs the checks of the whole node. Only shard 0 calls it.
+    pub fn node_issues(&self, context: &Context, voters: &[NodeId]) -> Vec<HealthIssue> {
+        let mut found = Vec::from_iter(self.deleted_topics.health_issue(context));
+        found.extend(paused_retention(context));
+        found.extend(self.configuration.health_issues());
+        found.extend(configuration::ignored_voters(context, voters));
+        found.extend(registry_memory::registry_memory(context));
+        found
+    }
+
+    /// Runs the checks of the requests that this shard has received.
+    pub fn shard_issues(&self, context: &Context) -> Vec<HealthIssue> {
+        let mut found = Vec::from_iter(self.advertised_address.health_issue(context.now.at));
+        found.extend(self.foreign_cluster.health_issue(context));
+        found.extend(self.refused.health_issues(context.now.at));
+        found.extend(self.unauthenticated.health_issues(context.now.at));
+        found
+    }
+
     /// Logs what changed since the last check, and schedules the next one. An issue must persist for two checks, so
     /// that a normal election is not logged.
     pub fn update(&mut self, context: &mut Context, issues: Vec<HealthIssue>) {
@@ -59,7 +76,7 @@ impl Health {
     }
 }
 
-pub(crate) fn paused_retention(context: &Context) -> Option<HealthIssue> {
+fn paused_retention(context: &Context) -> Option<HealthIssue> {
     let resume = match context.given.pauses_retention() {
         true => format!("restart this node without {RETENTION_PAUSED}"),
         false => format!("run `vltava config delete --broker default {RETENTION_PAUSED}`"),

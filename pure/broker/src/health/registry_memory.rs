@@ -5,7 +5,7 @@ use crate::interface::metrics::HealthIssue;
 use types::fair_share;
 use types::memory::Pool;
 
-pub(crate) fn registry_memory(context: &Context) -> Option<HealthIssue> {
+pub(super) fn registry_memory(context: &Context) -> Option<HealthIssue> {
     let budget = &context.node.memory;
     budget.is_nearly_full(Pool::Registry).then(|| {
         let usage = fair_share::describe(budget, Pool::Registry, "schemas");

@@ -1,6 +1,5 @@
 //! Collects metrics and health issues from the shard's modules.
 
-use crate::health;
 use crate::interface::metrics::{ClusterMetrics, HealthIssue, MetricsSnapshot};
 use crate::requests::fetch_session::TopicKey;
 use crate::shard::Shard;
@@ -35,19 +34,12 @@ impl Shard {
                 all.extend(self.conditions.probes.health_issues(&self.context));
             }
             all.extend(self.backups.health_issues(&self.context));
-            all.extend(self.health.deleted_topics.health_issue(&self.context));
-            all.extend(health::paused_retention(&self.context));
-            all.extend(self.health.configuration.health_issues());
-            all.extend(health::ignored_voters(&self.context, &self.membership.voter_ids()));
-            all.extend(health::registry_memory(&self.context));
+            all.extend(self.health.node_issues(&self.context, &self.membership.voter_ids()));
             all.extend(self.clock_check.health_issue(&self.context));
         }
         all.extend(self.coordinators.health_issues(&self.context));
         all.extend(self.shares.health_issues(&self.context));
-        all.extend(self.health.advertised_address.health_issue(self.context.now.at));
-        all.extend(self.health.foreign_cluster.health_issue(&self.context));
-        all.extend(self.health.refused.health_issues(self.context.now.at));
-        all.extend(self.health.unauthenticated.health_issues(self.context.now.at));
+        all.extend(self.health.shard_issues(&self.context));
         all
     }
 
