@@ -2,6 +2,7 @@
 //!
 //! Independent of messages, files and connections.
 
+pub mod acl;
 pub mod codec;
 mod error;
 pub mod fair_share;

@@ -31,10 +31,7 @@ pub struct Explanation {
 }
 
 pub async fn explain(session: &dyn AdminSession, access: &Access<'_>) -> Result<Explanation, OperationError> {
-    let known_codes =
-        acl::Operation::from_code(access.operation.code()).zip(acl::ResourceType::from_code(access.resource.code()));
-    let (operation, resource) = known_codes
-        .ok_or_else(|| OperationError::usage("the authorizer does not know this operation or resource type"))?;
+    let Access { operation, resource, .. } = *access;
     let listed = match session.client().acls(AclFilter::default()).await {
         Err(error) if error.code() == Some(ErrorCode::SECURITY_DISABLED) => {
             let why = "no authorizer is configured, so all operations are allowed";

@@ -2,6 +2,7 @@
 
 use super::request::{AdminRequest, Refused};
 use types::Text;
+pub use types::acl::{AclOperation, AclPattern, AclPermission, AclResource};
 use wire::create_acls_request::AclCreation;
 use wire::delete_acls_request::DeleteAclsFilter;
 use wire::{CreateAclsRequest, DeleteAclsRequest, DescribeAclsRequest, Request, Response};
@@ -10,88 +11,6 @@ use wire::{CreateAclsRequest, DeleteAclsRequest, DescribeAclsRequest, Request, R
 const ANY: i8 = 1;
 /// The pattern type that selects every pattern that matches a name.
 const MATCH: i8 = 2;
-
-/// Defines enums with Kafka's codes and names.
-macro_rules! numbered {
-    ($($(#[$about:meta])* $name:ident { $($variant:ident = $code:literal $text:literal,)* })*) => {
-        $(
-            $(#[$about])*
-            #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-            #[repr(i8)]
-            pub enum $name { $($variant = $code,)* }
-
-            impl $name {
-                /// All variants.
-                pub const EACH: &'static [$name] = &[$($name::$variant),*];
-
-                /// Returns the code in the Kafka protocol.
-                #[must_use]
-                pub fn code(self) -> i8 {
-                    self as i8
-                }
-
-                /// Returns the name that Kafka's tools print, such as `ALTER_CONFIGS`.
-                #[must_use]
-                pub fn name(self) -> &'static str {
-                    match self { $($name::$variant => $text,)* }
-                }
-
-                /// Parses a name, ignoring case, underscores and hyphens.
-                #[must_use]
-                pub fn named(name: &str) -> Option<$name> {
-                    let plain = |name: &str| name.replace(['_', '-'], "").to_ascii_uppercase();
-                    $name::EACH.iter().copied().find(|one| plain(one.name()) == plain(name))
-                }
-
-                fn read(code: i8) -> Result<$name, Refused> {
-                    $name::EACH.iter().copied().find(|one| one.code() == code).ok_or_else(Refused::foreign)
-                }
-            }
-        )*
-    };
-}
-
-numbered! {
-    /// The resource type of an ACL.
-    AclResource {
-        Topic = 2 "TOPIC",
-        Group = 3 "GROUP",
-        Cluster = 4 "CLUSTER",
-        TransactionalId = 5 "TRANSACTIONAL_ID",
-        DelegationToken = 6 "DELEGATION_TOKEN",
-        User = 7 "USER",
-    }
-
-    /// How an ACL matches resource names: exactly (`*` matches all) or by prefix.
-    AclPattern {
-        Literal = 3 "LITERAL",
-        Prefixed = 4 "PREFIXED",
-    }
-
-    /// The operation that an ACL allows or denies.
-    AclOperation {
-        All = 2 "ALL",
-        Read = 3 "READ",
-        Write = 4 "WRITE",
-        Create = 5 "CREATE",
-        Delete = 6 "DELETE",
-        Alter = 7 "ALTER",
-        Describe = 8 "DESCRIBE",
-        ClusterAction = 9 "CLUSTER_ACTION",
-        DescribeConfigs = 10 "DESCRIBE_CONFIGS",
-        AlterConfigs = 11 "ALTER_CONFIGS",
-        IdempotentWrite = 12 "IDEMPOTENT_WRITE",
-        CreateTokens = 13 "CREATE_TOKENS",
-        DescribeTokens = 14 "DESCRIBE_TOKENS",
-        TwoPhaseCommit = 15 "TWO_PHASE_COMMIT",
-    }
-
-    /// Whether an ACL allows or denies. Denial takes precedence.
-    AclPermission {
-        Deny = 2 "DENY",
-        Allow = 3 "ALLOW",
-    }
-}
 
 /// An access control entry and the resources that it applies to.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -190,13 +109,13 @@ impl AdminRequest for DescribeAcls {
         for resource in &response.resources {
             for acl in &resource.acls {
                 acls.push(Acl {
-                    resource: AclResource::read(resource.resource_type)?,
+                    resource: AclResource::from_code(resource.resource_type).ok_or_else(Refused::foreign)?,
                     name: resource.resource_name.detached(),
-                    pattern: AclPattern::read(resource.pattern_type)?,
+                    pattern: AclPattern::from_code(resource.pattern_type).ok_or_else(Refused::foreign)?,
                     principal: acl.principal.detached(),
                     host: acl.host.detached(),
-                    operation: AclOperation::read(acl.operation)?,
-                    permission: AclPermission::read(acl.permission_type)?,
+                    operation: AclOperation::from_code(acl.operation).ok_or_else(Refused::foreign)?,
+                    permission: AclPermission::from_code(acl.permission_type).ok_or_else(Refused::foreign)?,
                 });
             }
         }
@@ -262,13 +181,13 @@ impl AdminRequest for DeleteAcls {
             for acl in &result.matching_acls {
                 Refused::check(acl.error_code, acl.error_message.as_ref())?;
                 acls.push(Acl {
-                    resource: AclResource::read(acl.resource_type)?,
+                    resource: AclResource::from_code(acl.resource_type).ok_or_else(Refused::foreign)?,
                     name: acl.resource_name.detached(),
-                    pattern: AclPattern::read(acl.pattern_type)?,
+                    pattern: AclPattern::from_code(acl.pattern_type).ok_or_else(Refused::foreign)?,
                     principal: acl.principal.detached(),
                     host: acl.host.detached(),
-                    operation: AclOperation::read(acl.operation)?,
-                    permission: AclPermission::read(acl.permission_type)?,
+                    operation: AclOperation::from_code(acl.operation).ok_or_else(Refused::foreign)?,
+                    permission: AclPermission::from_code(acl.permission_type).ok_or_else(Refused::foreign)?,
                 });
             }
         }

@@ -11,6 +11,9 @@ pub use authorizer::{AccessRequest, Authorizer, CLASS, CLASS_OF_ZOOKEEPER, OPTIO
 pub use cidr::Cidr;
 pub use filter::Filter;
 pub use index::AclIndex;
+pub use types::acl::{
+    AclOperation as Operation, AclPattern as PatternType, AclPermission as Permission, AclResource as ResourceType,
+};
 
 use crate::generated::AccessControlEntryRecord;
 use std::net::IpAddr;
@@ -42,101 +45,6 @@ pub const EVERYBODY: &str = WILDCARD_PRINCIPAL;
 pub type Question<'a> = AccessRequest<'a>;
 #[deprecated(note = "renamed to `AclIndex`")]
 pub type Rules = AclIndex;
-
-/// Defines enums with Kafka's codes and names.
-macro_rules! numbered {
-    ($($(#[$about:meta])* $name:ident { $($variant:ident = $code:literal $text:literal,)* })*) => {
-        $(
-            $(#[$about])*
-            #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-            #[repr(i8)]
-            pub enum $name { $($variant = $code,)* }
-
-            impl $name {
-                /// All variants, ordered by code.
-                pub const EACH: &'static [$name] = &[$($name::$variant),*];
-
-                #[must_use]
-                pub fn from_code(code: i8) -> Option<$name> {
-                    $name::EACH.iter().copied().find(|one| one.code() == code)
-                }
-
-                #[must_use]
-                pub fn code(self) -> i8 {
-                    self as i8
-                }
-
-                /// As Kafka's tools print it.
-                #[must_use]
-                pub fn name(self) -> &'static str {
-                    match self { $($name::$variant => $text,)* }
-                }
-            }
-        )*
-    };
-}
-
-numbered! {
-    /// The type of resource that an ACL applies to.
-    ResourceType {
-        Topic = 2 "TOPIC",
-        Group = 3 "GROUP",
-        Cluster = 4 "CLUSTER",
-        TransactionalId = 5 "TRANSACTIONAL_ID",
-        DelegationToken = 6 "DELEGATION_TOKEN",
-        User = 7 "USER",
-    }
-
-    /// How an ACL's resource name is matched.
-    PatternType {
-        Literal = 3 "LITERAL",
-        Prefixed = 4 "PREFIXED",
-    }
-
-    /// An ACL operation. `All` matches every operation.
-    Operation {
-        All = 2 "ALL",
-        Read = 3 "READ",
-        Write = 4 "WRITE",
-        Create = 5 "CREATE",
-        Delete = 6 "DELETE",
-        Alter = 7 "ALTER",
-        Describe = 8 "DESCRIBE",
-        ClusterAction = 9 "CLUSTER_ACTION",
-        DescribeConfigs = 10 "DESCRIBE_CONFIGS",
-        AlterConfigs = 11 "ALTER_CONFIGS",
-        IdempotentWrite = 12 "IDEMPOTENT_WRITE",
-        CreateTokens = 13 "CREATE_TOKENS",
-        DescribeTokens = 14 "DESCRIBE_TOKENS",
-        TwoPhaseCommit = 15 "TWO_PHASE_COMMIT",
-    }
-
-    Permission {
-        Deny = 2 "DENY",
-        Allow = 3 "ALLOW",
-    }
-}
-
-impl ResourceType {
-    /// The operations that are valid for this resource type (KIP-430).
-    #[must_use]
-    pub fn operations(self) -> &'static [Operation] {
-        use Operation::{
-            Alter, AlterConfigs, ClusterAction, Create, CreateTokens, Delete, Describe, DescribeConfigs,
-            DescribeTokens, IdempotentWrite, Read, TwoPhaseCommit, Write,
-        };
-        match self {
-            ResourceType::Topic => &[Read, Write, Create, Delete, Alter, Describe, DescribeConfigs, AlterConfigs],
-            ResourceType::Group => &[Read, Delete, Describe, DescribeConfigs, AlterConfigs],
-            ResourceType::Cluster => {
-                &[Create, Alter, Describe, ClusterAction, DescribeConfigs, AlterConfigs, IdempotentWrite]
-            }
-            ResourceType::TransactionalId => &[Write, Describe, TwoPhaseCommit],
-            ResourceType::DelegationToken => &[Describe],
-            ResourceType::User => &[CreateTokens, DescribeTokens],
-        }
-    }
-}
 
 #[cfg(test)]
 mod tests;

@@ -4,7 +4,7 @@ use super::{Action, Inputs, Plan};
 use crate::selection::{Risk, Section};
 use crate::snapshot::Caller;
 use metadata::acl::{
-    ANONYMOUS, ANY, AccessRequest, AclIndex, Authorizer, CLUSTER, Operation, ResourceType, Verdict, WILDCARD_PRINCIPAL,
+    ANONYMOUS, ANY, AccessRequest, AclIndex, Authorizer, CLUSTER, Operation, Verdict, WILDCARD_PRINCIPAL,
 };
 use operations::acl::{index, resource_label};
 use std::collections::BTreeSet;
@@ -62,13 +62,13 @@ struct Rules<'a> {
 struct Loss<'a> {
     principal: Text,
     operation: Operation,
-    resource: ResourceType,
+    resource: AclResource,
     name: &'a str,
 }
 
 impl Loss<'_> {
     fn involves(&self, acl: &Acl) -> bool {
-        ResourceType::from_code(acl.resource.code()) == Some(self.resource)
+        acl.resource == self.resource
             && match acl.pattern {
                 AclPattern::Literal => acl.name == ANY || acl.name == self.name,
                 AclPattern::Prefixed => self.name.starts_with(acl.name.as_str()),
@@ -89,7 +89,7 @@ impl<'a> Rules<'a> {
                 // A name that no narrower pattern matches.
                 let name =
                     if acl.pattern == AclPattern::Prefixed { format!("{}\0", acl.name) } else { acl.name.to_string() };
-                let (principal, resource) = (&Text::from(OTHER), ResourceType::from_code(acl.resource.code())?);
+                let (principal, resource) = (&Text::from(OTHER), acl.resource);
                 let request = AccessRequest { principal, host: ANY, operation: Operation::Read, resource, name: &name };
                 (self.inputs.actual.authorizer.decide(&self.after, &request) == Verdict::Unnamed { allowed: true })
                     .then_some(
@@ -111,13 +111,13 @@ impl<'a> Rules<'a> {
             Caller::Node => Vec::new(),
         };
         let of_cluster =
-            |principal, operation| Loss { principal, operation, resource: ResourceType::Cluster, name: CLUSTER };
+            |principal, operation| Loss { principal, operation, resource: AclResource::Cluster, name: CLUSTER };
         let mut needed = Vec::new();
         for caller in callers {
             needed.extend([Operation::Alter, Operation::Describe].map(|it| of_cluster(caller.clone(), it)));
             for name in desired.topics.keys() {
                 let of_topic =
-                    |operation| Loss { principal: caller.clone(), operation, resource: ResourceType::Topic, name };
+                    |operation| Loss { principal: caller.clone(), operation, resource: AclResource::Topic, name };
                 needed.extend([Operation::Describe, Operation::DescribeConfigs].map(of_topic));
             }
         }
