@@ -45,6 +45,17 @@ pub enum Strategy {
     TopicRecord,
 }
 
+/// Why a record is invalid.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Violation {
+    /// It names no schema, so the registry's content does not matter.
+    Unframed(String),
+    /// It does not match the snapshot, but might match a newer one.
+    Mismatch(String),
+    /// The earlier records have used up the work that may be done at once. A new check must continue with this one.
+    SliceEnded,
+}
+
 impl Rules {
     /// `None` if the topic is not validated. Fails on a strategy that only another broker could have stored.
     #[must_use]

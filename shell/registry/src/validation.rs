@@ -2,6 +2,7 @@
 
 use crate::catalog::{Catalog, Stored};
 use crate::{Registry, memory};
+pub use metadata::schema_validation::{Strategy, Violation};
 use schema::frame::{self, Payload, SchemaId};
 use schema::limits::Allowance;
 use schema::{Error, Format, Schema};
@@ -68,14 +69,6 @@ pub enum Part {
     Value,
 }
 
-/// Confluent's subject name strategies.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Strategy {
-    Topic,
-    Record,
-    TopicRecord,
-}
-
 /// The requirement for the keys or the values of one batch. It must not outlive the validator's catalog.
 pub struct Check<'a> {
     topic: &'a str,
@@ -93,16 +86,6 @@ struct Accepted {
     message: Option<(Arc<Schema>, String)>,
     /// Set if the payload must decode.
     decoder: Option<Arc<Schema>>,
-}
-
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Violation {
-    /// It names no schema.
-    Unframed(String),
-    /// Another catalog might accept it.
-    Mismatch(String),
-    /// The earlier records have used up the work that may be done at once. A new check must continue with this one.
-    SliceEnded,
 }
 
 impl Part {

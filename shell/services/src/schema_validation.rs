@@ -2,7 +2,7 @@
 
 use registry::validation::{self, Check, Part};
 use registry::{Catalog, Registry};
-use server::schemas::{Checker, Refresh, Rule, Rules, Snapshot, Strategy, Validator, Violation};
+use server::schemas::{Checker, Refresh, Rule, Rules, Snapshot, Validator};
 use std::sync::mpsc;
 use std::time::Duration;
 
@@ -26,11 +26,7 @@ impl Validator for ShardValidator {
             for (check, data) in checks.iter_mut().zip([record.key, record.value]) {
                 let (Some((name, check)), Some(data)) = (check, data) else { continue };
                 let header = record.headers.filter(|(key, _)| key == name).last().and_then(|(_, value)| value);
-                self.inner.check(check, data, header).map_err(|violation| match violation {
-                    validation::Violation::Unframed(reason) => Violation::Unframed(reason),
-                    validation::Violation::Mismatch(reason) => Violation::Mismatch(reason),
-                    validation::Violation::SliceEnded => Violation::SliceEnded,
-                })?;
+                self.inner.check(check, data, header)?;
             }
             Ok(())
         })
@@ -54,10 +50,5 @@ fn read_catalog(registry: &Registry) -> Result<Catalog, String> {
 }
 
 fn check(topic: &str, part: Part, rule: Rule) -> Check<'_> {
-    let strategy = match rule.strategy {
-        Strategy::Topic => validation::Strategy::Topic,
-        Strategy::Record => validation::Strategy::Record,
-        Strategy::TopicRecord => validation::Strategy::TopicRecord,
-    };
-    Check::new(topic, part, strategy, rule.checks_payload)
+    Check::new(topic, part, rule.strategy, rule.checks_payload)
 }

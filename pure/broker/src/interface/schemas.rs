@@ -1,6 +1,6 @@
 //! What the broker needs from a schema registry to validate records. The binary supplies it.
 
-pub use metadata::schema_validation::{Rule, Rules, Strategy};
+pub use metadata::schema_validation::{Rule, Rules, Strategy, Violation};
 pub use record::Record;
 use std::any::Any;
 
@@ -21,14 +21,3 @@ pub type Checker<'a> = Box<dyn FnMut(&Record<'_>) -> Result<(), Violation> + 'a>
 pub type Refresh = Box<dyn FnOnce() -> Result<Snapshot, String> + Send>;
 
 pub type Snapshot = Box<dyn Any + Send>;
-
-/// Why a record is invalid.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Violation {
-    /// It names no schema, so the registry's content does not matter.
-    Unframed(String),
-    /// It does not match the snapshot, but might match a newer one.
-    Mismatch(String),
-    /// The earlier records have used up the work that may be done at once. A new check must continue with this one.
-    SliceEnded,
-}
