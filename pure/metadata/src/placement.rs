@@ -7,7 +7,7 @@ use crate::controller::confirms_sole_leader;
 use crate::cordon::is_cordoned;
 use crate::image::{Broker, Image, Partition};
 use std::collections::{BTreeMap, BTreeSet};
-use types::{LeaderEpoch, NodeId, Rng, Text, Uuid};
+use types::{LeaderEpoch, NodeId, Rng, Text, Uuid, group_by};
 
 /// The number of brokers that follow one leader, and so share its leaderships when it fails. With seven, none gains more than a
 /// quarter once each leads four partitions. More would need more fetches, and make it likelier that three failures hit one partition.
@@ -164,10 +164,7 @@ fn rack(image: &Image, node: NodeId) -> Option<&Text> {
 }
 
 fn alternate_racks<'a>(brokers: impl Iterator<Item = &'a Broker>) -> Vec<NodeId> {
-    let mut racks: BTreeMap<Option<&Text>, Vec<NodeId>> = BTreeMap::new();
-    for broker in brokers {
-        racks.entry(broker.rack.as_ref()).or_default().push(broker.id);
-    }
+    let racks = group_by(brokers.map(|broker| (broker.rack.as_ref(), broker.id)));
     let rounds = racks.values().map(Vec::len).max().unwrap_or(0);
     (0..rounds).flat_map(|round| racks.values().filter_map(move |rack| rack.get(round).copied())).collect()
 }

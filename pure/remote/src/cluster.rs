@@ -13,7 +13,7 @@ use crate::{Bucket, Error, ErrorKind, Inventory, Result, age_ms, keys};
 use bytes::Bytes;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;
-use types::{Timestamp, TopicId};
+use types::{Timestamp, TopicId, group_by};
 
 const BYTES_MAX: u64 = 4 << 30;
 /// Older backups are kept in case the newest one is damaged.
@@ -126,13 +126,8 @@ pub(crate) fn deleted_directory(cluster_id: &str) -> String {
 
 /// The offsets and keys of what `Backup::put_deletion` has stored, newest first.
 pub fn deletions(bucket: &dyn Bucket, cluster_id: &str) -> Result<BTreeMap<TopicId, Vec<(i64, String)>>> {
-    let mut by_topic: BTreeMap<_, Vec<_>> = BTreeMap::new();
-    for (offset, key) in list_backups(bucket, &deleted_directory(cluster_id))? {
-        if let Some(topic) = key.rsplit('/').nth(1).and_then(TopicId::parse) {
-            by_topic.entry(topic).or_default().push((offset, key));
-        }
-    }
-    Ok(by_topic)
+    let with_topic = |(offset, key): (i64, String)| Some((TopicId::parse(key.rsplit('/').nth(1)?)?, (offset, key)));
+    Ok(group_by(list_backups(bucket, &deleted_directory(cluster_id))?.into_iter().filter_map(with_topic)))
 }
 
 fn directory(cluster_id: &str) -> String {

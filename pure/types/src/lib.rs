@@ -6,6 +6,7 @@ pub mod acl;
 pub mod codec;
 mod error;
 pub mod fair_share;
+mod grouping;
 mod hashers;
 mod host;
 mod ids;
@@ -19,6 +20,7 @@ mod text;
 mod time;
 
 pub use error::ErrorCode;
+pub use grouping::group_by;
 pub use hashers::{FixedHasher, LookupHasher};
 pub use host::{host_and_port, is_loopback, is_wildcard};
 pub use ids::{

@@ -1,6 +1,6 @@
 //! Reads and writes the positions of consumer, streams and share groups.
 
-use crate::peer::{Peer, TIMEOUT_MS, group_by, name_of};
+use crate::peer::{Peer, TIMEOUT_MS, name_of};
 use crate::{Error, Link, LocalBoxFuture, Name, Result, Spec, checkpoints};
 use client::Target;
 use client::admin::{
@@ -9,7 +9,7 @@ use client::admin::{
 };
 use futures_util::future::join_all;
 use std::collections::{BTreeMap, BTreeSet};
-use types::{ErrorCode, NodeId, Offset, Text};
+use types::{ErrorCode, NodeId, Offset, Text, group_by};
 use wire::offset_commit_request::{OffsetCommitRequestPartition, OffsetCommitRequestTopic};
 use wire::{OffsetCommitRequest, Request, Response, link_epoch};
 

@@ -7,8 +7,7 @@ use super::{Outcome, Request, Shard, ShardOp, Step, error_fields};
 use ::metadata::Refused;
 use ::metadata::acl::Operation;
 use ::metadata::controller::{Command, Reassignment, Reply};
-use std::collections::BTreeMap;
-use types::{NodeId, PartitionIndex, Text};
+use types::{NodeId, PartitionIndex, Text, group_by};
 use wire::alter_partition_reassignments_response::{ReassignablePartitionResponse, ReassignableTopicResponse};
 use wire::{AlterPartitionReassignmentsRequest, AlterPartitionReassignmentsResponse};
 
@@ -46,13 +45,10 @@ pub(crate) fn start(shard: &mut Shard, request: Request, body: AlterPartitionRea
 }
 
 fn by_topic(results: Vec<(Text, PartitionIndex, Result<(), Refused>)>) -> Vec<ReassignableTopicResponse> {
-    let mut topics: BTreeMap<Text, Vec<ReassignablePartitionResponse>> = BTreeMap::new();
-    for (topic, index, result) in results {
+    let partitions = results.into_iter().map(|(topic, PartitionIndex(partition_index), result)| {
         let (error_code, error_message) = error_fields(result);
-        let entry =
-            ReassignablePartitionResponse { partition_index: index.0, error_code, error_message, ..Default::default() };
-        topics.entry(topic).or_default().push(entry);
-    }
+        (topic, ReassignablePartitionResponse { partition_index, error_code, error_message, ..Default::default() })
+    });
     let topic = |(name, partitions)| ReassignableTopicResponse { name, partitions, ..Default::default() };
-    topics.into_iter().map(topic).collect()
+    group_by(partitions).into_iter().map(topic).collect()
 }

@@ -7,8 +7,7 @@ use super::{Outcome, Request, Shard, ShardOp, Step, error_fields};
 use ::metadata::Refused;
 use ::metadata::acl::Operation;
 use ::metadata::controller::{Command, ElectionKind, Reply};
-use std::collections::BTreeMap;
-use types::{ErrorCode, PartitionIndex, Text};
+use types::{ErrorCode, PartitionIndex, Text, group_by};
 use wire::elect_leaders_request::TopicPartitions;
 use wire::elect_leaders_response::{PartitionResult, ReplicaElectionResult};
 use wire::{ElectLeadersRequest, ElectLeadersResponse};
@@ -59,12 +58,10 @@ fn refuse(request: &Request, body: ElectLeadersRequest, error_code: ErrorCode, m
 }
 
 fn by_topic(results: Vec<(Text, PartitionIndex, Result<(), Refused>)>) -> Vec<ReplicaElectionResult> {
-    let mut topics: BTreeMap<Text, Vec<PartitionResult>> = BTreeMap::new();
-    for (topic, index, result) in results {
+    let partitions = results.into_iter().map(|(topic, index, result)| {
         let (error_code, error_message) = error_fields(result);
-        let result = PartitionResult { partition_id: index.0, error_code, error_message, ..Default::default() };
-        topics.entry(topic).or_default().push(result);
-    }
+        (topic, PartitionResult { partition_id: index.0, error_code, error_message, ..Default::default() })
+    });
     let topic = |(topic, partition_result)| ReplicaElectionResult { topic, partition_result, ..Default::default() };
-    topics.into_iter().map(topic).collect()
+    group_by(partitions).into_iter().map(topic).collect()
 }

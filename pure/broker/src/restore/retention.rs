@@ -11,8 +11,8 @@ use log::Cleanup;
 use metadata::config::TopicConfig;
 use remote::Retention;
 use remote::offline::Plan;
-use std::collections::{BTreeMap, BTreeSet};
-use types::Text;
+use std::collections::BTreeSet;
+use types::{Text, group_by};
 
 const KEEPS_EVERYTHING: Retention =
     Retention { ms: None, bytes: None, cleanup: Cleanup { delete: true, compact: false } };
@@ -29,10 +29,7 @@ impl Restore {
     /// The configs without which the new node would delete records that the source kept.
     #[must_use]
     pub fn kept_configs(&self, reports: &[PartitionReport]) -> Vec<KeptConfig> {
-        let mut by_topic: BTreeMap<&Text, Vec<&Plan>> = BTreeMap::new();
-        for report in reports.iter().filter(|report| report.bytes > 0) {
-            by_topic.entry(&report.topic).or_default().push(&report.plan);
-        }
+        let by_topic = group_by(reports.iter().filter(|it| it.bytes > 0).map(|it| (&it.topic, &it.plan)));
         let uploaded_later = BTreeSet::from_iter(
             reports.iter().filter(|it| it.uploaded_at > Some(self.backed_up_at)).map(|it| &it.topic),
         );

@@ -8,8 +8,8 @@ use super::{PartitionReport, Restore};
 use crate::recovery::{decided_records, skip_ahead};
 use metadata::config::{METADATA_HOME, RETENTION_PAUSED, ResourceKind};
 use metadata::{PartitionRecord, Record, backup_history, config_record, remote_storage};
-use std::collections::{BTreeMap, BTreeSet};
-use types::TopicId;
+use std::collections::BTreeSet;
+use types::group_by;
 
 /// `backup` is the one that the restore writes, unless it is read-only.
 pub(super) fn records(
@@ -18,10 +18,8 @@ pub(super) fn records(
     backup: Option<backup_history::BackupId>,
 ) -> Vec<Record> {
     let names: BTreeSet<&str> = restore.topics().map(|topic| &*topic.name).collect();
-    let mut partitions: BTreeMap<TopicId, Vec<Record>> = BTreeMap::new();
-    for (number, report) in reports.iter().enumerate() {
-        partitions.entry(report.partition.topic).or_default().push(partition(restore, report, number));
-    }
+    let numbered = reports.iter().enumerate();
+    let mut partitions = group_by(numbered.map(|(number, it)| (it.partition.topic, partition(restore, it, number))));
     let mut records = Vec::new();
     for record in decided_records(&restore.image) {
         match &record {

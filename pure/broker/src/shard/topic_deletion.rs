@@ -11,9 +11,9 @@ use crate::shard::Shard;
 use crate::shard::internal_requests::INTERNAL;
 use crate::shard::requests::{FinalUploads, Step};
 use bytes::Bytes;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::Arc;
-use types::{Instant, NodeId, TopicPartition};
+use types::{Instant, NodeId, TopicPartition, group_by};
 use wire::ListOffsetsRequest;
 
 const RETRY_MS: u64 = 200;
@@ -71,13 +71,8 @@ impl Shard {
     }
 
     fn request_uploads(&mut self, held: Arc<HeldRequest>, partitions: Vec<TopicPartition>) {
-        let mut by_leader: BTreeMap<Option<NodeId>, Vec<TopicPartition>> = BTreeMap::new();
-        for partition in partitions {
-            if let Some(state) = self.context.image.partition(partition) {
-                by_leader.entry(state.leader).or_default().push(partition);
-            }
-        }
-        for (leader, partitions) in by_leader {
+        let with_leader = |partition| Some((self.context.image.partition(partition)?.leader, partition));
+        for (leader, partitions) in group_by(partitions.into_iter().filter_map(with_leader)) {
             match leader {
                 Some(leader) if leader == self.context.node.id => self.upload_here(held.clone(), partitions),
                 Some(leader) => self.upload_on(leader, held.clone(), partitions),

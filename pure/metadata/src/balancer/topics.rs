@@ -5,7 +5,7 @@ use super::layout::Layout;
 use super::planner::{Goal, PLANNED_MAX};
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
-use types::{NodeId, Text};
+use types::{NodeId, group_by};
 
 /// For each broker, the number of a topic's replicas and those that may still move.
 type Shares = BTreeMap<NodeId, (usize, Vec<usize>)>;
@@ -14,10 +14,8 @@ type Shares = BTreeMap<NodeId, (usize, Vec<usize>)>;
 pub(super) fn spread(layout: &mut Layout<'_>, tolerance_bytes: u64) {
     let Some((nodes, goal)) = Goal::of_bytes(layout, tolerance_bytes) else { return };
     let imbalance = goal.imbalance(layout, &nodes);
-    let mut topics = BTreeMap::<&Text, Vec<usize>>::new();
-    for (at, item) in layout.items.iter().enumerate().filter(|(_, item)| !item.is_pinned) {
-        topics.entry(item.topic).or_default().push(at);
-    }
+    let movable = layout.items.iter().enumerate().filter(|(_, item)| !item.is_pinned);
+    let topics = group_by(movable.map(|(at, item)| (item.topic, at)));
     for items in topics.into_values().filter(|items| items.len() > 1) {
         let mut shares: Shares = nodes.iter().map(|node| (*node, Default::default())).collect();
         for at in items.into_iter().rev() {

@@ -8,11 +8,12 @@ use serde_json::{Value, json};
 use server::config::{Config, Options};
 use server::inspect::RETENTION_PAUSED;
 use server::restore::{self, Depth, GroupChanges, Mode, PartitionReport, Selection};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::path::PathBuf;
 use terminal::error::CliError;
 use terminal::output::{joined, listed, print, some};
 use terminal::table::{Table, count, printable, size};
+use types::group_by;
 use vltava_client::{NodeId, Text, Timestamp};
 
 /// Rebuild a cluster, or some of its topics, from its bucket on one empty node.
@@ -342,10 +343,8 @@ impl Report {
             ]));
             notes.extend(it.damage.iter().map(|damage| format!("{}-{index}: {}", it.topic, damage.reason)));
         }
-        let mut kept: BTreeMap<String, Vec<_>> = BTreeMap::new();
-        for config in self.plan.kept_configs(&self.partitions) {
-            kept.entry(format!("{}={}", config.name, config.value)).or_default().push(config.topic);
-        }
+        let configs = self.plan.kept_configs(&self.partitions).into_iter();
+        let kept = group_by(configs.map(|config| (format!("{}={}", config.name, config.value), config.topic)));
         notes.extend(kept.iter().map(|(config, topics)| {
             let topics = joined(topics, ", ");
             format!("the original brokers applied {config}, which becomes a config of these topics: {topics}")

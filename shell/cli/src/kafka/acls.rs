@@ -1,7 +1,7 @@
 //! `kafka-acls`: adds, removes and lists ACLs.
 
 use crate::commands::acl::{matching, operation};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use terminal::error::CliError;
 use terminal::kafka::arguments::Rule::*;
 use terminal::kafka::arguments::{Arguments, Syntax, Tool};
@@ -10,6 +10,7 @@ use terminal::kafka::output::{joined, say};
 use terminal::output::write_out;
 use terminal::session::Session;
 use terminal::table::printable;
+use types::group_by;
 use vltava_client::{Acl, AclFilter, AclOperation, AclPattern, AclPermission, AclResource, PatternFilter, Text};
 
 pub const TOOL: Tool = Tool {
@@ -170,10 +171,7 @@ fn entry_text(Acl { principal, host, operation, permission, .. }: &Acl) -> Strin
 
 /// Prints ACLs under a heading for each resource.
 fn print(heading: &str, acls: impl IntoIterator<Item = Acl>) -> Result<(), CliError> {
-    let mut resources: BTreeMap<_, Vec<Acl>> = BTreeMap::new();
-    for acl in acls {
-        resources.entry((acl.resource, acl.name.clone(), acl.pattern)).or_default().push(acl);
-    }
+    let resources = group_by(acls.into_iter().map(|acl| ((acl.resource, acl.name.clone(), acl.pattern), acl)));
     // Kafka pads the line break everywhere but in listings.
     let gap = if heading.starts_with("Current") { "\n" } else { " \n " };
     resources.values().try_for_each(|acls| {

@@ -9,6 +9,7 @@ use server::config::review::review;
 use server::inspect::compatibility::{KafkaRelease, METADATA_VERSION, Unsupported, unsupported_feature};
 use server::inspect::{Difference, ResourceKind};
 use std::collections::{BTreeMap, BTreeSet};
+use types::group_by;
 use vltava_client::NodeId;
 
 const UNTESTED_RELEASES: [&str; 2] = ["4.1", "4.2"];
@@ -255,10 +256,7 @@ fn topic_differences(inventory: &Inventory) -> Vec<Finding> {
 
 fn min_isr(inventory: &Inventory) -> Vec<Finding> {
     let mut found = Vec::new();
-    let mut brokers: BTreeMap<usize, Vec<NodeId>> = BTreeMap::new();
-    for (id, min_isr) in inventory.broker_min_isr() {
-        brokers.entry(min_isr).or_default().push(id);
-    }
+    let brokers = group_by(inventory.broker_min_isr().map(|(id, min_isr)| (min_isr, id)));
     if let Some(highest) = brokers.keys().last().filter(|_| brokers.len() > 1) {
         let values = brokers.iter().map(|(value, ids)| format!("{value} on {}", listed(ids).unwrap_or_default()));
         found.push(Blocker.finding(

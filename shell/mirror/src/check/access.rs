@@ -1,7 +1,7 @@
 //! Checks that the link's principal may read the source's records, groups and ACLs.
 
 use super::{Check, idle_patterns};
-use crate::peer::{Route, TIMEOUT_MS, fetch_topics, group_by};
+use crate::peer::{Route, TIMEOUT_MS, fetch_topics};
 use crate::status::summary;
 use crate::supervisor::acls;
 use crate::{Error, Result, Spec, groups};
@@ -10,7 +10,7 @@ use client::{FetchTarget, Target};
 use futures_util::FutureExt;
 use metadata::acl::Acl;
 use metadata::names::is_internal;
-use types::{ErrorCode, LeaderEpoch, Offset, Text};
+use types::{ErrorCode, LeaderEpoch, Offset, Text, group_by};
 use wire::{FetchRequest, Response};
 
 impl Check {

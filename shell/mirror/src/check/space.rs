@@ -15,7 +15,7 @@ use futures_util::future::join_all;
 use metadata::mirror::SourceTopic;
 use metadata::remote_storage::is_tiered;
 use std::collections::BTreeMap;
-use types::Text;
+use types::{Text, group_by};
 
 /// A cautious speed for each broker.
 const ASSUMED_BYTES_PER_SECOND: u64 = 20_000_000;
@@ -59,7 +59,7 @@ impl Check {
     /// The size of each new topic's leader replicas.
     async fn source_sizes(&self) -> Result<BTreeMap<Text, u64>> {
         let routes = self.new_topics.iter().flat_map(|it| self.topology.routes(&it.name));
-        let by_leader: BTreeMap<_, Vec<Name>> = crate::peer::group_by(routes.map(|(name, route)| (route.leader, name)));
+        let by_leader: BTreeMap<_, Vec<Name>> = group_by(routes.map(|(name, route)| (route.leader, name)));
         let calls = by_leader
             .into_iter()
             .map(|(node, own)| self.source.request(Target::Node(node), DescribeLogDirs(Some(own))));

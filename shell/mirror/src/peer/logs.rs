@@ -1,13 +1,15 @@
 //! Requests to the leaders of partitions. Each returns a result for every partition, in the order of the request.
 
-use super::{Peer, Route, TIMEOUT_MS, group_by, name_of};
+use super::{Peer, Route, TIMEOUT_MS, name_of};
 use crate::status::LogOffsets;
 use crate::{Error, Name, Result};
 use bytes::Bytes;
 use client::{FetchTarget, Target};
 use futures_util::future::join_all;
 use std::collections::BTreeMap;
-use types::{ErrorCode, LeaderEpoch, NodeId, Offset, PartitionIndex, ProducerEpoch, ProducerId, Text, TopicId};
+use types::{
+    ErrorCode, LeaderEpoch, NodeId, Offset, PartitionIndex, ProducerEpoch, ProducerId, Text, TopicId, group_by,
+};
 use wire::append_mirrored_request::MirroredBatches;
 use wire::append_mirrored_response::MirroredLog;
 use wire::fetch_request::{FetchPartition, FetchTopic};

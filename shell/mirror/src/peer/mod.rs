@@ -14,7 +14,6 @@ use client::Target;
 use client::admin::{AdminRequest, DescribeTopics, Overview};
 use futures_util::FutureExt;
 use std::cell::{Cell, RefCell};
-use std::collections::BTreeMap;
 use std::rc::Rc;
 use types::{ErrorCode, Instant, Text};
 use wire::{Request, Response};
@@ -112,12 +111,6 @@ impl Peer {
         }
         Ok(())
     }
-}
-
-pub(crate) fn group_by<K: Ord, V>(entries: impl IntoIterator<Item = (K, V)>) -> BTreeMap<K, Vec<V>> {
-    let mut groups = BTreeMap::<K, Vec<V>>::new();
-    entries.into_iter().for_each(|(key, value)| groups.entry(key).or_default().push(value));
-    groups
 }
 
 pub(crate) fn name_of(topic: &Text, index: i32) -> crate::Name {

@@ -44,7 +44,7 @@ use super::group_copy::Mode;
 use super::snapshot::Snapshot;
 use super::stall::Stall;
 use super::{ROUND_MS, Statuses, Subject, Supervisor, title};
-use crate::peer::{TIMEOUT_MS, group_by};
+use crate::peer::TIMEOUT_MS;
 use crate::status::PartitionStatus;
 use crate::{Error, Name, Result};
 use client::Target;
@@ -52,7 +52,7 @@ use client::admin::{AdminRequest, DeleteRecords};
 use futures_util::future::join_all;
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
-use types::{Instant, NodeId, Offset};
+use types::{Instant, NodeId, Offset, group_by};
 use wire::{Request, link_epoch};
 
 const POLL_MS: (u64, u64) = (100, 1_000);

@@ -5,8 +5,7 @@ mod quotas;
 mod users;
 
 use crate::TopicPartition;
-use std::collections::BTreeMap;
-use types::{ErrorCode, PartitionIndex, Text};
+use types::{ErrorCode, PartitionIndex, Text, group_by};
 use wire::{Request, Response};
 
 /// One request to one broker, and the meaning of its response.
@@ -55,11 +54,7 @@ pub(super) use each;
 pub(crate) fn by_topic<'a, P>(
     partitions: impl IntoIterator<Item = (&'a Text, P)>,
 ) -> impl Iterator<Item = (Text, Vec<P>)> {
-    let mut topics: BTreeMap<&Text, Vec<P>> = BTreeMap::new();
-    for (name, partition) in partitions {
-        topics.entry(name).or_default().push(partition);
-    }
-    topics.into_iter().map(|(name, partitions)| (name.clone(), partitions))
+    group_by(partitions).into_iter().map(|(name, partitions)| (name.clone(), partitions))
 }
 
 /// Like `by_topic`, for plain partition indexes.

@@ -9,7 +9,7 @@ use crate::LinkId;
 use crate::cluster::Call;
 use crate::consumer::TopicPartition;
 use std::collections::{BTreeMap, VecDeque};
-use types::{Instant, TopicId};
+use types::{Instant, TopicId, group_by};
 use wire::share_acknowledge_request::{self, AcknowledgePartition, AcknowledgeTopic};
 use wire::share_fetch_request::{self, FetchPartition, FetchTopic, ForgottenTopic};
 use wire::{ShareAcknowledgeRequest, ShareFetchRequest};
@@ -144,9 +144,5 @@ fn by_topic<T, P>(
     partitions: impl IntoIterator<Item = (PartitionId, T)>,
     entry: impl Fn(i32, T) -> P,
 ) -> BTreeMap<TopicId, Vec<P>> {
-    let mut topics = BTreeMap::<TopicId, Vec<P>>::new();
-    for ((topic, partition), value) in partitions {
-        topics.entry(topic).or_default().push(entry(partition.0, value));
-    }
-    topics
+    group_by(partitions.into_iter().map(|((topic, partition), value)| (topic, entry(partition.0, value))))
 }

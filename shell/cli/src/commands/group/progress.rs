@@ -10,6 +10,7 @@ use terminal::error::CliError;
 use terminal::output::joined;
 use terminal::session::Session;
 use terminal::table::{Table, fields};
+use types::group_by;
 use vltava_client::{
     GroupDescription, GroupType, MemberDescription, NodeId, Offset, OffsetAt, Tasks, Text, TopicPartition,
 };
@@ -57,10 +58,8 @@ impl Progress {
 
     /// For each partition: the group's offset, the end offset and the lag, and the members that it is assigned to.
     pub fn rows(&self) -> impl Iterator<Item = (&TopicPartition, [Option<i64>; 3], Vec<&MemberDescription>)> {
-        let mut owners: BTreeMap<&TopicPartition, Vec<&MemberDescription>> = BTreeMap::new();
-        for member in &self.group.members {
-            member.assignment.iter().for_each(|partition| owners.entry(partition).or_default().push(member));
-        }
+        let members = self.group.members.iter();
+        let mut owners = group_by(members.flat_map(|member| member.assignment.iter().zip(std::iter::repeat(member))));
         self.ends.iter().map(move |(partition, end)| {
             let position = self.positions.get(partition).copied().unwrap_or_default();
             let start = self.starts.get(partition).copied().flatten();
