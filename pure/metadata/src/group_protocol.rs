@@ -4,28 +4,19 @@ use crate::api_error::refuse;
 use crate::config::Settings;
 use crate::{Image, Refused, upgrade};
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum GroupProtocol {
-    /// KIP-848
-    Consumer,
-    /// KIP-932
-    Share,
-    /// KIP-1071
-    Streams,
+types::named_enum! {
+    #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+    pub enum GroupProtocol {
+        /// KIP-848
+        Consumer = "consumer",
+        /// KIP-932
+        Share = "share",
+        /// KIP-1071
+        Streams = "streams",
+    }
 }
 
 impl GroupProtocol {
-    pub const ALL: [GroupProtocol; 3] = [GroupProtocol::Consumer, GroupProtocol::Share, GroupProtocol::Streams];
-
-    #[must_use]
-    pub const fn name(self) -> &'static str {
-        match self {
-            GroupProtocol::Consumer => "consumer",
-            GroupProtocol::Share => "share",
-            GroupProtocol::Streams => "streams",
-        }
-    }
-
     /// The feature whose level 1 enables it.
     #[must_use]
     pub const fn feature(self) -> &'static str {

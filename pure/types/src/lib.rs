@@ -54,3 +54,27 @@ macro_rules! with_defaults {
         }
     };
 }
+
+/// Defines an enum with a name beside each variant, and the list of its variants, which therefore cannot miss one.
+#[macro_export]
+macro_rules! named_enum {
+    ($(#[$about:meta])* pub enum $name:ident { $($(#[$what:meta])* $variant:ident = $text:literal,)* }) => {
+        $(#[$about])*
+        pub enum $name {
+            $($(#[$what])* $variant,)*
+        }
+
+        impl $name {
+            /// All variants, in the order of their definition.
+            pub const ALL: [$name; [$($text),*].len()] = [$($name::$variant),*];
+
+            /// Its name for users and other programs.
+            #[must_use]
+            pub const fn name(self) -> &'static str {
+                match self {
+                    $($name::$variant => $text,)*
+                }
+            }
+        }
+    };
+}

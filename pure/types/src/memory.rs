@@ -38,81 +38,45 @@ pub const NEARLY_FULL_PERCENT: usize = 75;
 /// A pool's minimum is this fraction of the budget.
 const MINIMUM_DIVISOR: usize = 64;
 
-/// A user of memory.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Pool {
-    /// Inbound connections, with their socket buffers.
-    Connections,
-    /// The frames of clients' requests.
-    Requests,
-    /// Responses that clients have not read yet.
-    Responses,
-    /// Frames from and to other nodes: replication, the quorum and heartbeats.
-    Replication,
-    /// Fetch sessions, share sessions, and fetches that wait for records.
-    Sessions,
-    /// The key maps and buffers of compactions.
-    Compaction,
-    /// The buffers of recovery, scrubbing, repair and moves between directories.
-    Storage,
-    /// Uploads to the bucket, downloads and their caches.
-    Bucket,
-    /// The state of idempotent and transactional producers in the partitions.
-    Producers,
-    /// Groups, their members and their committed offsets.
-    Groups,
-    /// Transactional ids.
-    Transactions,
-    /// The schema registry's schemas and requests.
-    Registry,
-    /// Requests and responses of the HTTP port: metrics, health and the console.
-    Http,
-    /// The metadata of all partitions, and the fixed state of this broker's replicas.
-    Partitions,
+crate::named_enum! {
+    /// A user of memory. Metrics and messages have its name.
+    #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+    pub enum Pool {
+        /// Inbound connections, with their socket buffers.
+        Connections = "connections",
+        /// The frames of clients' requests.
+        Requests = "requests",
+        /// Responses that clients have not read yet.
+        Responses = "responses",
+        /// Frames from and to other nodes: replication, the quorum and heartbeats.
+        Replication = "replication",
+        /// Fetch sessions, share sessions, and fetches that wait for records.
+        Sessions = "sessions",
+        /// The key maps and buffers of compactions.
+        Compaction = "compaction",
+        /// The buffers of recovery, scrubbing, repair and moves between directories.
+        Storage = "storage",
+        /// Uploads to the bucket, downloads and their caches.
+        Bucket = "bucket",
+        /// The state of idempotent and transactional producers in the partitions.
+        Producers = "producers",
+        /// Groups, their members and their committed offsets.
+        Groups = "groups",
+        /// Transactional ids.
+        Transactions = "transactions",
+        /// The schema registry's schemas and requests.
+        Registry = "registry",
+        /// Requests and responses of the HTTP port: metrics, health and the console.
+        Http = "http",
+        /// The metadata of all partitions, and the fixed state of this broker's replicas.
+        Partitions = "partitions",
+    }
 }
 
 impl Pool {
-    pub const ALL: [Pool; 14] = [
-        Pool::Connections,
-        Pool::Requests,
-        Pool::Responses,
-        Pool::Replication,
-        Pool::Sessions,
-        Pool::Compaction,
-        Pool::Storage,
-        Pool::Bucket,
-        Pool::Producers,
-        Pool::Groups,
-        Pool::Transactions,
-        Pool::Registry,
-        Pool::Http,
-        Pool::Partitions,
-    ];
-
     #[deprecated(note = "merged into `Requests`")]
     #[expect(non_upper_case_globals, reason = "it was a variant")]
     pub const SmallRequests: Pool = Pool::Requests;
-
-    /// Its name in metrics and messages.
-    #[must_use]
-    pub const fn name(self) -> &'static str {
-        match self {
-            Pool::Connections => "connections",
-            Pool::Requests => "requests",
-            Pool::Responses => "responses",
-            Pool::Replication => "replication",
-            Pool::Sessions => "sessions",
-            Pool::Compaction => "compaction",
-            Pool::Storage => "storage",
-            Pool::Bucket => "bucket",
-            Pool::Producers => "producers",
-            Pool::Groups => "groups",
-            Pool::Transactions => "transactions",
-            Pool::Registry => "registry",
-            Pool::Http => "http",
-            Pool::Partitions => "partitions",
-        }
-    }
 
     /// Its [`Budget::portion`], in percent of the budget.
     #[deprecated(note = "pools share the budget; see `Budget::max`")]

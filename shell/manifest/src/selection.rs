@@ -2,71 +2,32 @@
 
 use std::str::FromStr;
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Section {
-    Defaults,
-    Topics,
-    /// The overrides of declared topics.
-    Config,
-    Users,
-    Acls,
-    Quotas,
-    Schemas,
-}
-
-impl Section {
-    pub(crate) const ALL: [Section; 7] =
-        [Self::Defaults, Self::Topics, Self::Config, Self::Users, Self::Acls, Self::Quotas, Self::Schemas];
-
-    pub fn name(self) -> &'static str {
-        match self {
-            Section::Defaults => "defaults",
-            Section::Topics => "topics",
-            Section::Config => "config",
-            Section::Users => "users",
-            Section::Acls => "acls",
-            Section::Quotas => "quotas",
-            Section::Schemas => "schemas",
-        }
+types::named_enum! {
+    #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+    pub enum Section {
+        Defaults = "defaults",
+        Topics = "topics",
+        /// The overrides of declared topics.
+        Config = "config",
+        Users = "users",
+        Acls = "acls",
+        Quotas = "quotas",
+        Schemas = "schemas",
     }
 }
 
-/// A consequence that the user must accept explicitly.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Risk {
-    Delete,
-    DataLoss,
-    Repartition,
-    Durability,
-    Unprotect,
-    Exposure,
-    Lockout,
-    Import,
-}
-
-impl Risk {
-    const ALL: [Risk; 8] = [
-        Self::Delete,
-        Self::DataLoss,
-        Self::Repartition,
-        Self::Durability,
-        Self::Unprotect,
-        Self::Exposure,
-        Self::Lockout,
-        Self::Import,
-    ];
-
-    pub fn name(self) -> &'static str {
-        match self {
-            Risk::Delete => "delete",
-            Risk::DataLoss => "data-loss",
-            Risk::Repartition => "repartition",
-            Risk::Durability => "durability",
-            Risk::Unprotect => "unprotect",
-            Risk::Exposure => "exposure",
-            Risk::Lockout => "lockout",
-            Risk::Import => "import",
-        }
+types::named_enum! {
+    /// A consequence that the user must accept explicitly.
+    #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+    pub enum Risk {
+        Delete = "delete",
+        DataLoss = "data-loss",
+        Repartition = "repartition",
+        Durability = "durability",
+        Unprotect = "unprotect",
+        Exposure = "exposure",
+        Lockout = "lockout",
+        Import = "import",
     }
 }
 

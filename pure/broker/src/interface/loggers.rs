@@ -3,42 +3,29 @@
 
 use std::sync::atomic::{AtomicU8, Ordering::Relaxed};
 
-/// Kafka's log levels, from least to most verbose.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-#[repr(u8)]
-pub enum LogLevel {
-    Off,
-    Fatal,
-    Error,
-    Warn,
-    Info,
-    Debug,
-    Trace,
+types::named_enum! {
+    /// Kafka's log levels, from least to most verbose.
+    #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+    #[repr(u8)]
+    pub enum LogLevel {
+        Off = "OFF",
+        Fatal = "FATAL",
+        Error = "ERROR",
+        Warn = "WARN",
+        Info = "INFO",
+        Debug = "DEBUG",
+        Trace = "TRACE",
+    }
 }
 
 impl LogLevel {
-    const ALL: [(LogLevel, &str); 7] = [
-        (LogLevel::Off, "OFF"),
-        (LogLevel::Fatal, "FATAL"),
-        (LogLevel::Error, "ERROR"),
-        (LogLevel::Warn, "WARN"),
-        (LogLevel::Info, "INFO"),
-        (LogLevel::Debug, "DEBUG"),
-        (LogLevel::Trace, "TRACE"),
-    ];
-
-    #[must_use]
-    pub fn name(self) -> &'static str {
-        LogLevel::ALL[self as usize].1
-    }
-
     /// Parses an uppercase level name, as in Kafka. `OFF` is not accepted.
     pub(crate) fn named(name: &str) -> Option<LogLevel> {
-        LogLevel::ALL[1..].iter().find(|(_, known)| *known == name).map(|(level, _)| *level)
+        LogLevel::ALL[1..].iter().copied().find(|level| level.name() == name)
     }
 
     fn of(code: u8) -> Option<LogLevel> {
-        LogLevel::ALL.get(usize::from(code)).map(|(level, _)| *level)
+        LogLevel::ALL.get(usize::from(code)).copied()
     }
 }
 

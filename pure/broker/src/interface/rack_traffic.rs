@@ -2,53 +2,33 @@
 
 use types::Text;
 
-/// Each byte is counted by one broker: the one that serves the request.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Flow {
-    Produce,
-    Replicate,
-    Consume,
-}
-
-impl Flow {
-    pub const ALL: [Flow; 3] = [Flow::Produce, Flow::Replicate, Flow::Consume];
-
-    #[must_use]
-    pub fn name(self) -> &'static str {
-        match self {
-            Flow::Produce => "produce",
-            Flow::Replicate => "replicate",
-            Flow::Consume => "consume",
-        }
+types::named_enum! {
+    /// Each byte is counted by one broker: the one that serves the request.
+    #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+    pub enum Flow {
+        Produce = "produce",
+        Replicate = "replicate",
+        Consume = "consume",
     }
 }
 
-/// Where a client or a follower is, seen from this broker.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Locality {
-    SameRack,
-    CrossRack,
-    Unknown,
+types::named_enum! {
+    /// Where a client or a follower is, seen from this broker.
+    #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+    pub enum Locality {
+        SameRack = "same_rack",
+        CrossRack = "cross_rack",
+        Unknown = "unknown",
+    }
 }
 
 impl Locality {
-    pub const ALL: [Locality; 3] = [Locality::SameRack, Locality::CrossRack, Locality::Unknown];
-
     /// An empty rack is unknown.
     pub(crate) fn between(own: &Text, peer: &str) -> Locality {
         match peer {
             "" => Locality::Unknown,
             _ if own == peer => Locality::SameRack,
             _ => Locality::CrossRack,
-        }
-    }
-
-    #[must_use]
-    pub fn name(self) -> &'static str {
-        match self {
-            Locality::SameRack => "same_rack",
-            Locality::CrossRack => "cross_rack",
-            Locality::Unknown => "unknown",
         }
     }
 }

@@ -118,55 +118,32 @@ pub enum Absent {
     Voter(NodeId),
 }
 
-/// Why a replica moves, in the order of urgency.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Reason {
-    Healing,
-    Decommission,
-    /// Restores a rack that the partition had to do without, or gives it a replica in its leader rack.
-    RackHealing,
-    /// Its disk is above `vltava.balancing.disk.percent.max`.
-    FullDisk,
-    /// It shares its rack with another replica while some rack has none, or its topic's leader rack has none.
-    Racks,
-    /// Evens out the replicas of one topic.
-    ReplicaCount,
-    /// Evens out the bytes that the brokers hold.
-    Bytes,
-    /// Evens out the brokers' write rates.
-    Traffic,
+types::named_enum! {
+    /// Why a replica moves, in the order of urgency.
+    #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+    pub enum Reason {
+        Healing = "healing",
+        Decommission = "decommission",
+        /// Restores a rack that the partition had to do without, or gives it a replica in its leader rack.
+        RackHealing = "rack-healing",
+        /// Its disk is above `vltava.balancing.disk.percent.max`.
+        FullDisk = "full-disk",
+        /// It shares its rack with another replica while some rack has none, or its topic's leader rack has none.
+        Racks = "racks",
+        /// Evens out the replicas of one topic.
+        ReplicaCount = "replica-count",
+        /// Evens out the bytes that the brokers hold.
+        Bytes = "bytes",
+        /// Evens out the brokers' write rates.
+        Traffic = "traffic",
+    }
 }
 
 impl Reason {
-    const ALL: [Reason; 8] = [
-        Reason::Healing,
-        Reason::Decommission,
-        Reason::RackHealing,
-        Reason::FullDisk,
-        Reason::Racks,
-        Reason::ReplicaCount,
-        Reason::Bytes,
-        Reason::Traffic,
-    ];
-
     /// The others restore a replica or empty a broker.
     #[must_use]
     pub fn is_balancing(self) -> bool {
         self > Reason::Decommission
-    }
-
-    #[must_use]
-    pub fn name(self) -> &'static str {
-        match self {
-            Reason::Healing => "healing",
-            Reason::Decommission => "decommission",
-            Reason::RackHealing => "rack-healing",
-            Reason::FullDisk => "full-disk",
-            Reason::Racks => "racks",
-            Reason::ReplicaCount => "replica-count",
-            Reason::Bytes => "bytes",
-            Reason::Traffic => "traffic",
-        }
     }
 }
 

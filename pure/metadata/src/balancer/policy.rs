@@ -14,24 +14,17 @@ pub const TOPIC_SETTING: &str = "vltava.balancing.enable";
 /// Exists in a cluster that was upgraded or migrated.
 const ADVISES: &str = "vltava.healing.advises";
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Mode {
-    Off,
-    /// Moves are planned and shown, but not started.
-    Advise,
-    On,
+types::named_enum! {
+    #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+    pub enum Mode {
+        Off = "off",
+        /// Moves are planned and shown, but not started.
+        Advise = "advise",
+        On = "on",
+    }
 }
 
 impl Mode {
-    #[must_use]
-    pub fn name(self) -> &'static str {
-        match self {
-            Mode::Off => "off",
-            Mode::Advise => "advise",
-            Mode::On => "on",
-        }
-    }
-
     #[must_use]
     pub fn of_balancing(settings: &Settings) -> Mode {
         Mode::of(settings, setting!("vltava.balancing.mode")).unwrap_or(Mode::Off)
@@ -39,7 +32,7 @@ impl Mode {
 
     fn of(settings: &Settings, setting: Setting<Option<Text>>) -> Option<Mode> {
         let text = settings.get(setting)?;
-        [Mode::Off, Mode::Advise, Mode::On].into_iter().find(|mode| *text == mode.name())
+        Mode::ALL.into_iter().find(|mode| *text == mode.name())
     }
 }
 

@@ -25,17 +25,21 @@ pub enum Condition<'a> {
     Down,
 }
 
-/// Why a broker is degraded. A cause whose [`Fitness`] is `Lags` takes it out of the ISRs that can do without it. With
-/// `LowSpace` it leaves them only when the directory is full, and with `WrongClock` it stays in them.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Cause {
-    Unresponsive,
-    Slow,
-    /// Appends, or fsyncs that a request waits for, are slow on one of its disks.
-    SlowDisk,
-    StaleMetadata,
-    LowSpace,
-    WrongClock,
+types::named_enum! {
+    /// Why a broker is degraded. A cause whose [`Fitness`] is `Lags` takes it out of the ISRs that can do without it.
+    /// With `LowSpace` it leaves them only when the directory is full, and with `WrongClock` it stays in them.
+    ///
+    /// The names are stable identifiers.
+    #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+    pub enum Cause {
+        Unresponsive = "unresponsive",
+        Slow = "slow",
+        /// Appends, or fsyncs that a request waits for, are slow on one of its disks.
+        SlowDisk = "slow-disk",
+        StaleMetadata = "stale-metadata",
+        LowSpace = "low-space",
+        WrongClock = "wrong-clock",
+    }
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -71,22 +75,6 @@ pub enum Fitness {
 }
 
 impl Cause {
-    const ALL: [Cause; 6] =
-        [Cause::Unresponsive, Cause::Slow, Cause::SlowDisk, Cause::StaleMetadata, Cause::LowSpace, Cause::WrongClock];
-
-    /// A stable identifier.
-    #[must_use]
-    pub fn name(self) -> &'static str {
-        match self {
-            Cause::Unresponsive => "unresponsive",
-            Cause::Slow => "slow",
-            Cause::SlowDisk => "slow-disk",
-            Cause::StaleMetadata => "stale-metadata",
-            Cause::LowSpace => "low-space",
-            Cause::WrongClock => "wrong-clock",
-        }
-    }
-
     #[must_use]
     pub fn fitness(self) -> Fitness {
         match self {
