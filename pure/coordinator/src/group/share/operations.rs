@@ -6,6 +6,7 @@
 //! A command can still outlive its operation, in a failed connection or in the retries of a deposed coordinator. So each
 //! names the group's epoch, and the share coordinator refuses it if the state is newer. A new group continues after the
 //! epochs of the deleted ones, which also fences the writes of partition leaders for a deleted group with the same id.
+//! Only a refused deletion is repeated without an epoch, once another commit has shown that this coordinator still leads.
 
 use super::command::Reply;
 use super::state::Group;
