@@ -251,6 +251,7 @@ impl Replicas {
             self.repairs.reconsider(partition);
         }
         self.repairs.reports.reconsider_scrub(partition, state.is_reassigning());
+        self.repairs.epoch_checks.reconsider(partition);
         if must_catch_up {
             replica.set_unclean_epoch(state.unclean_epoch);
             replica.await_leadership();

@@ -15,7 +15,7 @@
 //! A replicated log does not open with a batch that a current record contradicts; a repair replaces that batch. Where no record
 //! is current, the batches count, because they may be the only copy of acknowledged records. Epochs never fall, so a single wrong
 //! one that is in order must be the first or the last of its run of batches. Recovery notes those batches, and the log's owner
-//! compares them with the leader's.
+//! compares them with those of the other replicas.
 //!
 //! # Example
 //!
@@ -231,8 +231,17 @@ impl<D: Disk> Log<D> {
         Ok(beside.into_iter().find(is_wrong).map(|it| (it.leader_epoch, it.base_offset)))
     }
 
+    /// For a replicated log that is known to open. `stored` is its epoch checkpoint.
+    pub(super) fn examine_epoch_starts(&mut self, audit: &Audit, stored: &Epochs) -> Result<(), Error> {
+        let has_doubtful_gaps = audit.is_compacted && audit.required_end < self.end;
+        let gaps = if has_doubtful_gaps { self.commit_compacted_offsets(audit.required_end) } else { Ok(()) };
+        // It may be only an index that is damaged. A read finds that again, and rebuilds it without a repair.
+        let mut results = [gaps, self.note_unconfirmed_batches(audit, stored)].into_iter();
+        results.find(|it| !matches!(it, Ok(()) | Err(Error::Corrupt { .. }))).unwrap_or(Ok(()))
+    }
+
     /// Notes the batches next to the epoch starts that neither the `stored` checkpoint nor the summary confirms.
-    pub(super) fn note_unconfirmed_batches(&mut self, audit: &Audit, stored: &Epochs) -> Result<(), Error> {
+    fn note_unconfirmed_batches(&mut self, audit: &Audit, stored: &Epochs) -> Result<(), Error> {
         let summary = audit.summary().filter(|it| it.end <= self.end && it.confirms(&self.epochs));
         let moved = Vec::from_iter(stored.without(&self.epochs).chain(self.epochs.without(stored)));
         let beside = self.batches_beside(&moved, summary.map_or(Offset::ZERO, |it| it.end)..self.end)?;
@@ -249,7 +258,7 @@ impl<D: Disk> Log<D> {
     ///
     /// Compaction removes only committed records, but a crash can lose the checkpoint that says so. The epoch may start too early in
     /// such a gap, and an election would then take this log for one that has diverged from a shorter one.
-    pub(super) fn commit_compacted_offsets(&mut self, committed: Offset) -> Result<(), Error> {
+    fn commit_compacted_offsets(&mut self, committed: Offset) -> Result<(), Error> {
         let (epochs, local_start) = (self.epochs.entries(), self.local_start_offset());
         let from = epochs.partition_point(|(_, start)| *start <= committed).saturating_sub(1);
         let starts = Vec::from_iter(epochs[from..].iter().map(|(_, start)| *start).filter(|it| *it >= local_start));

@@ -211,10 +211,7 @@ impl<D: Disk> Recovery<D> {
         self.settle_offsets(&mut log, &audit, contents.remote_start, &mut report)?;
         let epochs = epochs.unwrap_or_default();
         if audit.is_repairable() {
-            log.note_unconfirmed_batches(&audit, &epochs)?;
-            if audit.is_compacted && audit.required_end < log.end {
-                log.commit_compacted_offsets(audit.required_end)?;
-            }
+            log.examine_epoch_starts(&audit, &epochs)?;
         }
         log.own_epochs_from = evidence.summary.map_or(log.end, |summary| summary.own_epochs_from.min(log.end));
         log.limit_quarantine();

@@ -35,11 +35,9 @@ pub struct Survey {
     /// The first hole after the last intact batch.
     pub(super) tail: Option<Box<Hole>>,
     pub(super) last: Option<Anchor>,
-    /// The last intact batch that the checkpoint shows as committed.
-    last_committed: Option<Anchor>,
     /// The offset after the last records that compaction may have removed.
     pub(super) compacted_to: Offset,
-    /// The offset after the last batch that follows a compaction gap.
+    /// The end of the last compaction gap, or of the batch behind it.
     committed_to: Offset,
     pub(super) epochs: Epochs,
     pub(super) stored_epochs: StoredEpochs,
@@ -275,17 +273,17 @@ impl Survey {
         let continues = |header: Header| {
             header.base_offset > last
                 || known.is_none_or(|known| known == header.leader_epoch)
-                || self.last.iter().chain(&self.last_committed).any(|own| self.has_raised_epoch(*own, &header))
+                || self.last.is_some_and(|last| self.has_raised_epoch(last, &header))
                 || (is_lost || self.may_be_stale) && known < Some(header.leader_epoch)
         };
         salvaged.start_offset > last || Header::parse(&salvaged.records).is_ok_and(continues)
     }
 
-    /// Whether this log's `own` batch is the leader's, apart from a damaged epoch. A producer's retry in another history looks the
+    /// Whether this log's `last` batch is the leader's, apart from a damaged epoch. A producer's retry in another history looks the
     /// same, so the batch before it, if there is one, must be from the leader's epoch.
-    fn has_raised_epoch(&self, own: Anchor, leaders: &Header) -> bool {
-        Anchor { epoch: own.epoch, ..Anchor::of(leaders) } == own
-            && (own.offset <= self.start || self.epochs.at(own.offset.plus(-1)) == Some(leaders.leader_epoch))
+    fn has_raised_epoch(&self, last: Anchor, leaders: &Header) -> bool {
+        Anchor { epoch: last.epoch, ..Anchor::of(leaders) } == last
+            && (last.offset <= self.start || self.epochs.at(last.offset.plus(-1)) == Some(leaders.leader_epoch))
     }
 
     /// The other replicas have deleted the records below `start`.
@@ -605,13 +603,11 @@ impl<D: Disk> Surveyor<'_, D> {
             survey.compacted_to = header.next_offset();
         }
         if (is_after_gap || skips_offsets) && survey.is_compacted {
-            survey.committed_to = header.next_offset();
+            // Behind a gap between segments, the batch itself may be uncommitted.
+            survey.committed_to = if is_after_gap { header.next_offset() } else { base };
         }
         survey.epochs.assign(header.leader_epoch, base);
         (survey.end, survey.last) = (header.next_offset().max(survey.start), Some(Anchor::of(header)));
-        if Some(base) < self.audit.evidence.committed_offset {
-            survey.last_committed = survey.last;
-        }
         self.note_neighbor(header);
     }
 

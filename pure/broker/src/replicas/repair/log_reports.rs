@@ -117,9 +117,8 @@ impl Replicas {
 
     fn adopt_start(&mut self, context: &mut Context, partition: TopicPartition, (epoch, start): (LeaderEpoch, Offset)) {
         let is_current = context.image.partition(partition).is_some_and(|state| state.leader_epoch == epoch);
-        if let Some((repair, _)) = self.table.repairing(partition).filter(|_| is_current) {
+        if is_current && self.table.repairing(partition).is_some_and(|(repair, _)| repair.plan.raise_start(start)) {
             types::mark!("damaged-replica-adopts-start");
-            repair.plan.raise_start(start);
             return self.repairs.reconsider(partition);
         }
         let is_held = self.table.is_held(partition);

@@ -33,8 +33,8 @@ use crate::replicas::log_config::is_uploaded;
 use crate::replicas::placement::is_only_replica;
 use crate::replicas::state::{Cause, Loading, Offline, State, committed_offset};
 use attempt::{Repair, Stage};
-use epoch_checks::EpochCheck;
-use log::repair::{Action, Anchor, Ending, Salvage, Scrubbed, Step, Stepped, Survey, Wanted};
+use epoch_checks::EpochChecks;
+use log::repair::{Action, Ending, Salvage, Scrubbed, Step, Stepped, Survey, Wanted};
 use log::{Evidence, Identity, Summary, Trust};
 use log_reports::LogReports;
 use metadata::GIVEN_UP;
@@ -56,7 +56,7 @@ pub(super) struct Repairs {
     pub reports: LogReports,
     /// The replicas that were last loaded with damaged offsets, and how many those were.
     unreadable: BTreeMap<TopicPartition, i64>,
-    epoch_checks: BTreeMap<TopicPartition, EpochCheck>,
+    pub epoch_checks: EpochChecks,
     due: BTreeSet<TopicPartition>,
     /// The number of jobs and requests, including those of repairs that have ended.
     running: usize,
@@ -73,16 +73,8 @@ impl Repairs {
         self.reports.consider(partition);
     }
 
-    /// For a replica that has just been loaded.
-    pub fn check_epochs(&mut self, partition: TopicPartition, batches: Vec<Anchor>) {
-        if !batches.is_empty() {
-            self.epoch_checks.entry(partition).or_default().batches.splice(..0, batches);
-            self.due.insert(partition);
-        }
-    }
-
     pub fn forget(&mut self, partition: TopicPartition) {
-        self.epoch_checks.remove(&partition);
+        self.epoch_checks.forget(partition);
         self.unreadable.remove(&partition);
         self.history.remove(&partition);
     }
@@ -217,7 +209,8 @@ impl Replicas {
 
     pub(crate) fn retry_repairs(&mut self) {
         self.repairs.retry_at = None;
-        self.repairs.due.extend(self.table.offline().iter().chain(self.repairs.epoch_checks.keys()));
+        self.repairs.due.extend(self.table.offline());
+        self.repairs.epoch_checks.retry();
     }
 
     /// Starts the steps that are due, and returns those that are requests to other brokers.
@@ -227,8 +220,8 @@ impl Replicas {
             && let Some(partition) = self.repairs.due.pop_first()
         {
             self.step_repair(context, partition);
-            self.step_epoch_check(context, partition);
         }
+        self.drive_epoch_checks(context);
         std::mem::take(&mut self.repairs.requests)
     }
 
@@ -301,8 +294,10 @@ impl Replicas {
         id: u64,
         response: &PeerResponse,
     ) {
+        if self.epoch_checked(context, id, response) {
+            return;
+        }
         self.repairs.running -= 1;
-        self.epoch_checked(context, (partition, id), response);
         if let Some((repair, _)) = self.table.repairing(partition).filter(|(it, _)| it.stage == Stage::Running(id)) {
             let leader = context.image.partition(partition).and_then(|state| state.leader);
             context.metrics.repairs.fetched_bytes += repair.plan.receive(response, leader) as u64;

@@ -164,9 +164,15 @@ impl Plan {
         state.leader.is_some() && state.leader_epoch <= self.leader_epoch
     }
 
-    /// The partition's other replicas have deleted the records below `start`, so damage there needs no repair.
-    pub fn raise_start(&mut self, start: Offset) {
+    /// The partition's other replicas have deleted the records below `start`, so damage there needs no repair. Returns whether that
+    /// changes the survey.
+    pub fn raise_start(&mut self, start: Offset) -> bool {
         self.start_offset = self.start_offset.max(start);
+        self.survey.as_mut().is_some_and(|survey| {
+            let before = survey.start_offset();
+            survey.raise_start(start);
+            survey.start_offset() > before
+        })
     }
 
     /// Whether its files may be those of another log.
@@ -289,7 +295,7 @@ impl Plan {
         let is_given_up = survey.epochs().last().is_some_and(|(epoch, _)| *epoch < state.unclean_epoch);
         let committed = survey.last_committed(committed_offset).filter(|_| !is_given_up);
         let scrub = |from| PeerRequestKind::Scrub(ScrubRequest { max_age_ms: now.ms_since(self.since), from });
-        let (request, kind) = match (self.round.leader, survey.last_batch().filter(|_| is_whole)) {
+        let (request, kind) = match (self.round.leader, survey.last_batch()) {
             // The leader may have them only in the bucket.
             (Leader::Incomplete, _)
                 if let Some(wanted) =
@@ -307,6 +313,7 @@ impl Plan {
             (Leader::Unavailable, _) => return Next::Wait("it waits for the leader"),
             (Leader::Intact, _) => return finish(survey, Ending::Rebuilt),
             _ if !survey.has_records() && !survey.is_foreign() => return finish(survey, Ending::Rebuilt),
+            // A leader that has this batch has the committed ones too, whatever their damaged headers say here.
             (Leader::Unknown, Some(wanted)) => (Request::LastBatch(leader), PeerRequestKind::Read(wanted)),
             (Leader::Unknown | Leader::Differs, _) if let Some(wanted) = committed => {
                 (Request::Committed(leader, wanted.clone()), PeerRequestKind::Read(wanted))

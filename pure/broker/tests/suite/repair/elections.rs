@@ -670,34 +670,61 @@ fn a_follower_whose_last_batch_has_taken_on_a_later_epoch_of_its_leader_is_copie
     assert!(cluster.lines.iter().any(is_copied), "{}", cluster.lines.join("\n"));
 }
 
+/// A new leader epoch begins at offset 27. Returns the cluster, and the checkpoints that its nodes had with `checkpointed` records.
+fn change_epoch_after(checkpointed: usize) -> (Cluster, [Vec<(String, Vec<u8>)>; 3]) {
+    let mut cluster = Cluster::start(true, &[]);
+    cluster.write(checkpointed - 25);
+    cluster.sleep_ms(6000);
+    let outdated = NODES.map(|node| cluster.checkpoints(node));
+    cluster.write(27 - checkpointed);
+    let leader = cluster.leader();
+    cluster.kill(leader);
+    cluster.start_all(&[leader]);
+    cluster.write(3);
+    (cluster, outdated)
+}
+
+/// Leaves a killed node without a file that has the new epoch. The `flipped` batch takes on the epoch on the other side of the change.
+fn lose_new_epoch(cluster: &Cluster, node: i32, outdated: &[Vec<(String, Vec<u8>)>; 3], flipped: Option<i64>) {
+    cluster.restore(node, &outdated[usize::try_from(node - 1).expect("a node id")]);
+    let (disk, log) = (cluster.disk(node), cluster.log(node));
+    disk.write_small("t-0/leader-epoch-checkpoint", b"", true).expect("the disk works");
+    let epochs = Vec::from_iter(record::Batches::new(&log).flatten().map(|(header, _)| header.leader_epoch.0));
+    let mask = u8::try_from(epochs[26] ^ epochs[27]).expect("it is small");
+    assert_ne!(mask, 0);
+    if let Some((path, position)) = flipped.map(|offset| cluster.locate(node, offset)) {
+        disk.rot(&path, position + 15, mask);
+    }
+    lose_power_after_syncing(disk);
+}
+
 #[test]
 fn a_follower_compares_the_epochs_that_a_power_loss_has_left_unconfirmed_with_its_leader() {
     // Nothing flips, the last batch of an epoch takes on the next one, or the first batch the previous one.
     for (checkpointed, flipped) in [(25, None), (25, Some(26)), (25, Some(27)), (27, Some(26))] {
-        let mut cluster = Cluster::start(true, &[]);
-        let (leader, [follower, _]) = (cluster.leader(), cluster.followers());
-        cluster.write(checkpointed - 25);
-        cluster.sleep_ms(6000);
-        let outdated = cluster.checkpoints(follower);
-        cluster.write(27 - checkpointed);
-        for node in [follower, leader] {
-            cluster.kill(node);
-            cluster.start_all(&[node]);
-        }
-        cluster.write(3);
+        let (mut cluster, outdated) = change_epoch_after(checkpointed);
+        let [follower, _] = cluster.followers();
         cluster.kill(follower);
-        cluster.restore(follower, &outdated);
-        let (disk, log) = (cluster.disk(follower), cluster.log(follower));
-        disk.write_small("t-0/leader-epoch-checkpoint", b"", true).expect("the disk works");
-        let epochs = Vec::from_iter(record::Batches::new(&log).flatten().map(|(header, _)| header.leader_epoch.0));
-        let mask = u8::try_from(epochs[26] ^ epochs[27]).expect("it is small");
-        assert_ne!(mask, 0);
-        if let Some((path, position)) = flipped.map(|offset| cluster.locate(follower, offset)) {
-            disk.rot(&path, position + 15, mask);
-        }
-        lose_power_after_syncing(disk);
+        lose_new_epoch(&cluster, follower, &outdated, flipped);
         cluster.start_all(&[follower]);
         cluster.assert_whole();
         assert_eq!(cluster.repairs(follower).findings, u64::from(flipped.is_some()), "{}", cluster.lines.join("\n"));
     }
+}
+
+#[test]
+fn a_leader_with_a_flipped_epoch_does_not_overrule_two_followers_and_is_repaired_once_it_follows() {
+    let (mut cluster, outdated) = change_epoch_after(25);
+    cluster.kill_all();
+    NODES.into_iter().for_each(|node| lose_new_epoch(&cluster, node, &outdated, (node == 1).then_some(26)));
+    // The longest log wins.
+    for node in [2, 3] {
+        cut(&cluster, node, 29);
+    }
+    cluster.start_all(&NODES);
+    assert_eq!((cluster.leader(), NODES.map(|node| cluster.repairs(node).findings)), (1, [0; 3]));
+    super::start_offsets::lead(&mut cluster, 2);
+    cluster.sleep_ms(10_000);
+    assert_eq!(NODES.map(|node| cluster.repairs(node).findings), [1, 0, 0], "{}", cluster.lines.join("\n"));
+    cluster.assert_whole();
 }

@@ -909,3 +909,22 @@ fn an_upload_refuses_a_wrong_base_offset_in_any_of_its_batches() {
         }
     }
 }
+
+#[test]
+fn a_damaged_offset_index_at_the_start_of_an_epoch_does_not_fail_the_recovery_of_a_compacted_log() {
+    let config = || Config { cleanup: Cleanup { delete: true, compact: true }, ..config() };
+    let epochs = [&[0; 8][..], &[1; 20]].concat();
+    let intact = flipped(&epochs, &[]);
+    let stored = committed_checkpoint(&epochs, epochs.len());
+    let checkpoint =
+        Checkpoint { evidence: Evidence { committed_offset: Some(Offset(25)), ..stored.evidence }, ..stored };
+    let index = FIRST.replace(".log", ".index");
+    assert!(intact[&index].len() > 8);
+    // The position in each entry but the last, which recovery checks.
+    for position in (7..intact[&index].len() - 8).step_by(8) {
+        let disk = disk_with(&intact);
+        disk.rot(&index, position as u64, 1);
+        let recovered = checkpoint.recover(&disk, config(), Trust::Killed).map(|(log, _)| log.end_offset());
+        assert_eq!(recovered, Ok(Offset(28)), "{position}");
+    }
+}
