@@ -34,7 +34,7 @@ impl Configs {
 }
 
 /// Supplies the fields that depend on several settings or on the broker. One that holds a single topic setting is read
-/// beside its definition, in `log::config_from_settings!`.
+/// beside that field's definition, in `log::config_from_settings!`.
 fn log_config(context: &Context, name: &Text, has_bucket: bool) -> log::Config {
     let (live, overrides) = (&context.settings, context.image.topic_overrides(name));
     let topic = &TopicConfig::effective(&live.values, overrides);

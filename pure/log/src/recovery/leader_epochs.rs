@@ -3,16 +3,16 @@
 //! # Problem
 //!
 //! Replicas compare their logs by leader epochs, so a wrong one can win an election or hide a divergence. But no checksum covers
-//! the epoch in a batch, and each other record of it can be missing:
+//! the epoch in a batch, and both files that repeat it can fail:
 //!
-//! | Record | Written | Can be |
+//! | File | Written | Can be |
 //! |---|---|---|
 //! | `leader-epoch-checkpoint` | Before the epoch's first batch, without an fsync | Damaged. After a power loss, also outdated or empty |
 //! | The summary's digest of all epochs, and the list's unsynced ones | About a second after the epoch's first commit | Outdated |
 //!
 //! # Invariant
 //!
-//! A replicated log does not open with a batch that a current record contradicts; a repair replaces that batch. Where no record
+//! A replicated log does not open with a batch that a current file contradicts; a repair replaces that batch. Where no file
 //! is current, the batches count, because they may be the only copy of acknowledged records. Epochs never fall, so a single wrong
 //! one that is in order must be the first or the last of its run of batches. Recovery notes those batches, and the log's owner
 //! compares them with those of the other replicas.
@@ -67,7 +67,12 @@ impl<D: Disk> Recovery<D> {
     }
 
     /// Fails if the batches, which replace the checkpoint, may be what is damaged.
-    pub(super) fn rebuild_epochs(&self, log: &mut Log<D>, audit: &Audit, had_checkpoint: bool) -> Result<(), Error> {
+    pub(super) fn take_epochs_from_batches(
+        &self,
+        log: &mut Log<D>,
+        audit: &Audit,
+        had_checkpoint: bool,
+    ) -> Result<(), Error> {
         // The digests are current after a clean shutdown. A repair ignores the segments below the log start offset.
         let digest_of = audit.digests(self, &Epochs::default());
         let is_checked = |base| {
@@ -76,7 +81,7 @@ impl<D: Disk> Recovery<D> {
         };
         let expected = |base| if is_checked(base) { digest_of(base) } else { Digest::default() };
         let rebuilt = log.rebuild_epochs(expected, audit.is_repairable())?;
-        if log.doubts(&rebuilt, audit, self.trust, had_checkpoint) {
+        if log.may_have_flipped_epoch(&rebuilt, audit, self.trust, had_checkpoint) {
             let what = "the leader epochs of this or a later segment differ from the last checkpoint";
             return Err(audit::loss(self.partition_dir(), log.segments[0].base, 0, what));
         }
@@ -198,10 +203,11 @@ impl<D: Disk> Log<D> {
     /// The summary is a witness only if no truncation has followed it. Without a power loss, the checkpoint is one too, because it
     /// is written before the batches. If it is gone, the summary has to do even if it may be outdated. That also holds after a repair,
     /// whose survey could not compare the digest of a segment with a hole.
-    fn doubts(&self, rebuilt: &Rebuilt, audit: &Audit, trust: Trust, had_checkpoint: bool) -> bool {
+    fn may_have_flipped_epoch(&self, rebuilt: &Rebuilt, audit: &Audit, trust: Trust, had_checkpoint: bool) -> bool {
         let Some((summary, first)) = audit.summary().zip(self.segments.first()) else { return false };
-        let is_exact = !rebuilt.has_gaps && summary.own_epochs_from <= summary.first && !self.config.cleanup.compact;
-        if !audit.is_repairable() || !is_exact {
+        let has_known_starts =
+            !rebuilt.has_gaps && summary.own_epochs_from <= summary.first && !self.config.cleanup.compact;
+        if !audit.is_repairable() || !has_known_starts {
             return false;
         }
         let is_comparable = first.base == summary.first && self.end >= summary.end;
@@ -231,7 +237,8 @@ impl<D: Disk> Log<D> {
         Ok(beside.into_iter().find(is_wrong).map(|it| (it.leader_epoch, it.base_offset)))
     }
 
-    /// For a replicated log that is known to open. `stored` is its epoch checkpoint.
+    /// For a replicated log that is known to open: raises the high watermark over compaction gaps, and notes the batches whose epoch
+    /// is unconfirmed. `stored` is the epoch checkpoint.
     pub(super) fn examine_epoch_starts(&mut self, audit: &Audit, stored: &Epochs) -> Result<(), Error> {
         let has_doubtful_gaps = audit.is_compacted && audit.required_end < self.end;
         let gaps = if has_doubtful_gaps { self.commit_compacted_offsets(audit.required_end) } else { Ok(()) };

@@ -32,7 +32,7 @@ pub(crate) struct Loader<'a, D: Disk> {
     report: &'a mut Report,
     /// The offset after the last batch seen. Behind a gap it is below the current segment's base offset.
     after: Offset,
-    /// The position of the last batch seen, if a gap precedes it within its segment; or of an earlier one whose gap the scan ends in.
+    /// The position of a batch that follows a gap in its segment's offsets, and whose base offset no later batch has confirmed.
     behind_gap: Option<u32>,
 }
 
@@ -122,7 +122,7 @@ impl<'a, D: Disk> Loader<'a, D> {
         Ok(Current { segment, file, length, indexes, later })
     }
 
-    /// As `load`.
+    /// Reads a segment completely to find its end. Returns false if the log was truncated there.
     fn load_suspect(&mut self, current: &mut Current<'_, D::File>, epochs: &Epochs) -> Result<bool, Error> {
         let (base, length, next) = (current.segment.base, current.length, current.later.first().copied());
         self.behind_gap = None;

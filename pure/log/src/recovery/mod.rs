@@ -11,7 +11,7 @@
 //!
 //! A log opens only if it has every record that the checkpoint vouches for (`Audit::required_end`), or knows which of them it
 //! cannot read. Recovery cuts off only what a crash can explain (`Loader::cut`), and quarantines any intact batch among that. An
-//! only replica also cuts off a damaged last batch above that offset. Where recovery finds a loss, it keeps the evidence, so the
+//! only replica also cuts off a damaged last batch that is newer than the checkpoint. Where recovery finds a loss, it keeps the evidence, so the
 //! next start finds it too. Indexes are derived, and simply rebuilt. So is the epoch checkpoint, unless a batch may be what is wrong.
 //!
 //! # Steps
@@ -78,7 +78,7 @@ use std::sync::Arc;
 use symptoms::Examination;
 use types::{LeaderEpoch, Now, Offset};
 
-/// How the previous run ended, which determines how much data recovery can trust.
+/// How the previous run ended, which determines which writes have survived. `Certainty` says how current the segment list is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Trust {
     /// A clean shutdown without a reboot since, or one by Kafka, which also syncs its indexes.
@@ -290,7 +290,7 @@ impl<D: Disk> Recovery<D> {
         }
         let is_wrong =
             stored.is_none() || audit.summary().map_or(Ok(false), |summary| log.has_wrong_epochs(&summary))?;
-        if is_wrong { self.rebuild_epochs(log, audit, stored.is_some()) } else { Ok(()) }
+        if is_wrong { self.take_epochs_from_batches(log, audit, stored.is_some()) } else { Ok(()) }
     }
 
     /// Writes the leader epochs, topic id and indexes where their files differ from the recovered log.

@@ -12,7 +12,7 @@
 //! | 1 | | No log is intact | Wait |
 //! | 2 | | A damaged log is ahead of the best one; see `is_ahead` | Wait |
 //! | 3 | None, or not verified | A damaged log continues the best one, and was first reported within 30 s | Delay |
-//! | 4 | As in row 3, and at most one | As row 3, but after those 30 s | Wait |
+//! | 4 | None, or one that is not verified | A damaged log continues the best one, and those 30 s have passed | Wait |
 //! | 5 | Yes | All logs are known, or it is verified, or it has waited for the others | Elect |
 //! | 6 | Yes | Otherwise | Delay |
 //! | 7 | No | All replicas are empty, or unfinished copies of a reassignment | Delay |
@@ -28,6 +28,9 @@
 //! election overrides both, and `unclean.leader.election.enable` only *Wait*, once no report is pending and a log is intact.
 //! `log_reports` acts on the verdict. It holds an election back until the winner has adopted a log start offset that it
 //! missed, and has reported its log directory. A damaged replica gets that offset too if some of its damage lies below.
+//!
+//! Without a complete replica, the election in row 11 counts as unclean if the topic has a bucket, so that the winner first takes
+//! the records that only the bucket has.
 //!
 //! A partition without a leader takes no appends, so the reports stay true while the controller collects them. Unless
 //! the election is unclean, the winner has every record that an intact replica reports as committed.
@@ -109,7 +112,8 @@ impl<'a> Comparison<'a> {
         let longer = self.damaged(|it| may_lack_records && it.log.continues(best.log));
         let repairing = self.damaged(|it| longer.contains(&it.node) && it.waited_ms < LOADING_WAIT_MS);
         let complete_count = self.reported.iter().filter(|it| self.is_complete(it)).count();
-        let quarantining = self.reported.iter().find(|it| self.known_committed_offset(it) > Some(best.log.end_offset));
+        let has_committed_more =
+            self.reported.iter().find(|it| self.known_committed_offset(it) > Some(best.log.end_offset));
         match complete {
             _ if !ahead.is_empty() => Wait(waits_for_repair(&ahead)),
             _ if !repairing.is_empty() => Delay(waits_for(&repairing)),
@@ -119,7 +123,7 @@ impl<'a> Comparison<'a> {
             None if self.has_only_partial_copies() => Delay(PARTIAL_COPIES.to_owned()),
             None if !unknown.is_empty() => Wait(waits_for(&unknown)),
             None if let Some(node) = self.unmounted() => Wait(format!("broker {node} {UNMOUNTED}")),
-            None if let Some(it) = quarantining => Wait(format!("broker {} {QUARANTINED}", it.node)),
+            None if let Some(it) = has_committed_more => Wait(format!("broker {} {QUARANTINED}", it.node)),
             None => Elect { node: best.node, was_complete: false },
         }
     }
@@ -132,7 +136,8 @@ impl<'a> Comparison<'a> {
     /// | One that has restarted | The records below the damaged replica's high watermark |
     /// | None | Also a longer log, a newer one, and another history that was complete: the best log may be a deposed leader's |
     ///
-    /// The last row does not apply if the best log has committed an earlier epoch at offsets of the damaged log's last one.
+    /// The last row does not apply if the damaged log is the deposed one: say it has epoch 5 from offset 10, and the best log has
+    /// committed offset 10 in epoch 3.
     fn is_ahead(&self, damaged: &Candidate, candidate: &Candidate, has_complete: bool) -> bool {
         let (log, best) = (damaged.log, candidate.log);
         let differs = |end| best.contradicts(log, end) && !self.supersedes(candidate, log, end);

@@ -12,8 +12,8 @@
 //! 1. It reads the source's group offsets, and *then* the high watermarks of all partitions (`snapshot`). Whatever was
 //!    written before those commits is below these watermarks. The snapshot becomes the [`Candidate`].
 //! 2. It waits until each partition's *last stable offset* here has reached its watermark. The log end offset would not
-//!    do, because a failover aborts the transactions that are still open here. The copy must also have been compared
-//!    with the source in the snapshot's leader epoch or a later one.
+//!    do, because a failover aborts the transactions that are still open here. The copy's last batch must also have been
+//!    found in the source in the snapshot's leader epoch or a later one, so that no election there has replaced it.
 //! 3. It commits the candidate's offsets here, each limited to the offsets of its log, unless the group is in use here
 //!    (`group_copy`). The snapshot is now a safe point, even if such groups were skipped. Offsets that the source
 //!    had deleted are now deleted here too. So are the records that it had deleted before the previous snapshot, unless
