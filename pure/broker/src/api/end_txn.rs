@@ -11,6 +11,9 @@ use coordinator::transaction::{Command, Reply};
 use types::ErrorCode;
 use wire::{EndTxnRequest, EndTxnResponse};
 
+/// How long a request that may be late waits for its connection to close; see `interface::producer_connections`.
+const CLOSE_WAIT_MS: u64 = 1_000;
+
 pub(crate) fn start(shard: &mut Shard, request: Request, body: EndTxnRequest) -> Step {
     let id = body.transactional_id;
     if let Err(code) = Caller::of(shard, &request).may(shard, Operation::Write, ResourceType::TransactionalId, &id) {
@@ -23,10 +26,17 @@ pub(crate) fn start(shard: &mut Shard, request: Request, body: EndTxnRequest) ->
         bumps_epoch: request.version >= 5,
         fresh: None,
     };
-    if shard.context.node.producer_connections.is_replaced((&id, end.producer), request.slot.connection) {
-        return Step::Close("an EndTxn request arrived on a connection that its producer has replaced".to_owned());
+    if !shard.context.node.producer_connections.is_replaced((&id, end.producer), request.slot.connection) {
+        return end_transaction(shard, request, end);
     }
-    coordinate(shard, &id, Command::End(end), move |shard, reply| match reply {
+    Step::at(shard.context.now.at.plus_ms(CLOSE_WAIT_MS), move |shard| {
+        shard.context.node.producer_connections.note_pool((&end.id, end.producer));
+        end_transaction(shard, request, end)
+    })
+}
+
+fn end_transaction(shard: &mut Shard, request: Request, end: End) -> Step {
+    coordinate(shard, &end.id.clone(), Command::End(end), move |shard, reply| match reply {
         Ok(Reply::End(Ok(producer))) => request.reply(&EndTxnResponse {
             producer_id: producer.id.0,
             producer_epoch: producer.epoch.0,

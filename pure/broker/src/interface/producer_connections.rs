@@ -2,8 +2,11 @@
 //!
 //! Without `transaction.version` 2, an EndTxn does not name its transaction. For example, a commit stays in a stalled connection.
 //! The producer reconnects, commits again, and begins its next transaction. The first request then arrives, and would commit a part
-//! of that one. So the node remembers the connection on which each producer last added partitions, and closes an older one that
-//! sends an EndTxn. A client that really uses both connections reconnects and retries.
+//! of that one. So the node remembers the connection on which each producer last added partitions, and holds an EndTxn from an
+//! older one for a second. A producer closes a connection before it retries, so that close follows the late request and cancels it.
+//!
+//! If the connection stays open, the client spreads its requests over a pool of connections. The request then runs, and no later one
+//! of that producer is held.
 //!
 //! The table has a fixed size and no locks. A producer that another has displaced from its entry is unprotected until it adds
 //! partitions again.
@@ -16,6 +19,8 @@ use std::sync::atomic::{AtomicU64, Ordering::SeqCst};
 const ENTRIES: usize = 1 << 14;
 /// An entry has a connection's id in these low bits, and a hash of its producer in the others.
 const CONNECTION_MASK: u64 = (1 << 40) - 1;
+/// Stands for all of a producer's connections, so no other replaces it.
+const POOLED: u64 = CONNECTION_MASK;
 
 /// Shared by the shards, because each connection may have another.
 #[derive(Debug)]
@@ -32,10 +37,16 @@ impl ProducerConnections {
         entry.update(SeqCst, SeqCst, |known| if is_newer(known, value) { known } else { value });
     }
 
-    /// Whether the producer has added partitions on a newer connection.
+    /// The producer uses several connections at once.
+    pub fn note_pool(&self, producer: (&str, Producer)) {
+        self.note(producer, ConnId(POOLED));
+    }
+
+    /// Whether the producer has added partitions on a newer connection, and is not known to use a pool.
     pub fn is_replaced(&self, producer: (&str, Producer), connection: ConnId) -> bool {
         let (entry, value) = self.entry(producer, connection);
-        is_newer(entry.load(SeqCst), value)
+        let known = entry.load(SeqCst);
+        is_newer(known, value) && known & CONNECTION_MASK != POOLED
     }
 
     fn entry(&self, (id, producer): (&str, Producer), connection: ConnId) -> (&AtomicU64, u64) {
@@ -67,6 +78,9 @@ mod tests {
         assert_eq!([3, 4, 5, 6].map(|id| connections.is_replaced(own, ConnId(id))), [true, true, false, false]);
         let others = [("y", producer(7, 1)), ("x", producer(8, 1)), ("x", producer(7, 0))];
         assert_eq!(others.map(|other| connections.is_replaced(other, ConnId(1))), [false; 3]);
+        connections.note_pool(own);
+        connections.note(own, ConnId(9));
+        assert!(!connections.is_replaced(own, ConnId(3)));
     }
 
     #[test]

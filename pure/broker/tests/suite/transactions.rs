@@ -230,9 +230,27 @@ fn an_end_request_that_arrives_after_its_retry_does_not_end_the_next_transaction
         let late =
             message!(EndTxnRequest { transactional_id: "x".into(), producer_id, producer_epoch, committed: true });
         producer.brokers.send(stalled, 3, &late);
-        producer.brokers.sleep_ms(1000);
+        producer.brokers.sleep_ms(500);
+        producer.brokers.disconnect(stalled);
+        producer.brokers.sleep_ms(2000);
         assert_eq!(producer.outcome().0, second, "the second transaction is still open");
         producer.end(false);
         assert_eq!(producer.outcome().1.last(), Some(&second));
+    }
+}
+
+#[test]
+fn a_producer_with_a_pool_of_connections_commits_on_an_older_one_and_waits_only_once() {
+    let mut producer = OldProducer::start();
+    let older = producer.brokers.connect_to_shard(1, 1);
+    let (producer_id, producer_epoch) = (producer.id, producer.epoch);
+    let request =
+        message!(EndTxnRequest { transactional_id: "x".into(), producer_id, producer_epoch, committed: true });
+    for ms in [1200, 200] {
+        let offset = producer.begin();
+        producer.brokers.send(older, 3, &request);
+        producer.brokers.sleep_ms(ms);
+        assert_eq!(producer.brokers.take::<EndTxnRequest>(older, 3).error_code, ErrorCode::NONE);
+        assert_eq!(producer.outcome(), (offset + 2, Vec::new()));
     }
 }
