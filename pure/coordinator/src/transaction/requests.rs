@@ -42,7 +42,13 @@ impl Coordinator {
     /// Whether a state change or the completion of a transaction is still in progress for this transactional id.
     fn must_wait(&self, id: &Text, command: &Command) -> bool {
         let is_busy = |known: &Transaction| known.uncommitted > 0 || known.metadata.state.is_decided();
-        !matches!(command, Command::Describe { .. }) && self.transactions.get(id).is_some_and(is_busy)
+        // A change within the open transaction cannot remove these partitions, and the reply waits for its commit anyway.
+        let is_verified = |Transaction { metadata, .. }: &Transaction| {
+            matches!(command, Command::Verify(it) if it.partitions.is_subset(&metadata.partitions))
+                && metadata.state == State::Ongoing
+        };
+        let known = self.transactions.get(id).filter(|_| !matches!(command, Command::Describe { .. }));
+        known.is_some_and(|known| is_busy(known) && !is_verified(known))
     }
 
     fn wait(&mut self, now: Now, token: Token, id: &Text, command: Command, out: &mut Decision) {

@@ -665,6 +665,22 @@ fn verification_rejects_a_partition_outside_the_transaction() {
 }
 
 #[test]
+fn a_partition_of_the_open_transaction_is_verified_while_another_is_being_added() {
+    check(
+        "a init x
+         a add t-0
+         slow
+         a add t-1
+         a verify t-0
+         quick
+         slow
+         a abort
+         a verify t-0",
+        expect![[r#""#]],
+    );
+}
+
+#[test]
 fn an_exhausted_epoch_leads_to_a_new_producer_id() {
     let mut world = World::new();
     world.run("a init x");
