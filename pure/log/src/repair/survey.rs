@@ -35,6 +35,8 @@ pub struct Survey {
     /// The first hole after the last intact batch.
     pub(super) tail: Option<Box<Hole>>,
     pub(super) last: Option<Anchor>,
+    /// The last intact batch that the checkpoint shows as committed.
+    last_committed: Option<Anchor>,
     /// The offset after the last records that compaction may have removed.
     pub(super) compacted_to: Offset,
     /// The end of the last compaction gap, or of the batch behind it.
@@ -273,13 +275,13 @@ impl Survey {
         let continues = |header: Header| {
             header.base_offset > last
                 || known.is_none_or(|known| known == header.leader_epoch)
-                || self.last.is_some_and(|last| self.has_raised_epoch(last, &header))
+                || self.last.iter().chain(&self.last_committed).any(|last| self.has_raised_epoch(*last, &header))
                 || (is_lost || self.may_be_stale) && known < Some(header.leader_epoch)
         };
         salvaged.start_offset > last || Header::parse(&salvaged.records).is_ok_and(continues)
     }
 
-    /// Whether this log's `last` batch is the leader's, apart from a damaged epoch. A producer's retry in another history looks the
+    /// Whether this log's `last` batch, or its last committed one, is the leader's, apart from a damaged epoch. A producer's retry in another history looks the
     /// same, so the batch before it, if there is one, must be from the leader's epoch.
     fn has_raised_epoch(&self, last: Anchor, leaders: &Header) -> bool {
         Anchor { epoch: last.epoch, ..Anchor::of(leaders) } == last
@@ -608,6 +610,9 @@ impl<D: Disk> Surveyor<'_, D> {
         }
         survey.epochs.assign(header.leader_epoch, base);
         (survey.end, survey.last) = (header.next_offset().max(survey.start), Some(Anchor::of(header)));
+        if Some(base) < self.audit.evidence.committed_offset {
+            survey.last_committed = survey.last;
+        }
         self.note_neighbor(header);
     }
 

@@ -5,7 +5,7 @@
 //!
 //! A committed offset has the same epoch in all replicas. So a follower waits until such a batch is below its high watermark, and
 //! reads the leader's header at that offset. If the epochs differ, either may be the damaged one, so it asks the other replicas too.
-//! Unless one of them has its epoch, it is copied again. It replicates meanwhile, because the batch is almost always right.
+//! If all respond and none has its epoch, it is copied again. It replicates meanwhile, because the batch is almost always right.
 //!
 //! A shard sends one such request at a time, so that thousands of them after a power loss do not delay its repairs.
 
@@ -103,13 +103,12 @@ impl Replicas {
         let Some((_, check)) = self.repairs.epoch_checks.running.take_if(|(own, _)| *own == id) else { return false };
         let Check { partition, batch, leader_epoch, followers } = check;
         let state = context.image.partition(partition).filter(|state| state.leader_epoch == leader_epoch);
-        let found = if let PeerResponse::Read(salvaged) = response { Some(salvaged.anchor) } else { None };
-        let (Some(state), true) = (state, found.is_some() || followers.is_some()) else {
+        let (Some(state), PeerResponse::Read(found)) = (state, response) else {
             self.delay_epoch_check(context, partition);
             return true;
         };
         // Retention or compaction may have removed the leader's copy.
-        if found.flatten().map_or(followers.is_none(), |it| it.epoch == batch.epoch) {
+        if found.anchor.map_or(followers.is_none(), |it| it.epoch == batch.epoch) {
             let checks = &mut self.repairs.epoch_checks;
             checks.unconfirmed.entry(partition).and_modify(|batches| batches.retain(|it| *it != batch));
             checks.reconsider(partition);

@@ -728,3 +728,19 @@ fn a_leader_with_a_flipped_epoch_does_not_overrule_two_followers_and_is_repaired
     assert_eq!(NODES.map(|node| cluster.repairs(node).findings), [1, 0, 0], "{}", cluster.lines.join("\n"));
     cluster.assert_whole();
 }
+
+#[test]
+fn a_follower_that_is_down_does_not_count_against_an_unconfirmed_epoch() {
+    let (mut cluster, outdated) = change_epoch_after(25);
+    let [follower, other] = cluster.followers();
+    for node in [follower, other] {
+        cluster.kill(node);
+    }
+    lose_new_epoch(&cluster, follower, &outdated, Some(26));
+    cluster.start_all(&[follower]);
+    cluster.sleep_ms(30_000);
+    assert_eq!(cluster.repairs(follower).findings, 0, "{}", cluster.lines.join("\n"));
+    cluster.start_all(&[other]);
+    cluster.assert_whole();
+    assert_eq!(cluster.repairs(follower).findings, 1);
+}

@@ -284,6 +284,18 @@ fn a_leader_with_the_same_last_batch_covers_a_log_only_after_the_same_history() 
 }
 
 #[test]
+fn a_leader_covers_a_last_committed_batch_with_a_raised_epoch_although_it_lacks_the_uncommitted_one() {
+    let checkpoint = Checkpoint {
+        evidence: Evidence { committed_offset: Some(Offset(3)), ..checkpoint().evidence },
+        ..checkpoint()
+    };
+    let survey = step_with((&checkpoint, Trust::Killed), &disk_with(&flipped(&[0, 0, 1, 1], &[])), 3, Action::Survey);
+    let wanted = survey.last_committed(Offset(3)).unwrap();
+    let is_covered = |epochs: &[i32]| survey.is_covered(&wanted, &salvage(&written(epochs), &wanted));
+    assert_eq!([is_covered(&[0, 0, 0, 2]), is_covered(&[0, 0, 2, 2])], [true, false]);
+}
+
+#[test]
 fn a_source_with_more_deleted_batches_fills_a_hole_at_the_head_of_a_segment() {
     // An earlier repair has removed offsets 0 to 2, and the log starts at 4.
     let mut all = flipped(&[0; 8], &[(3, VALUE, 1), (4, VALUE, 1)]);
