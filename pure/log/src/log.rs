@@ -36,7 +36,7 @@ pub struct Log<D: Disk = crate::DynDisk> {
     /// From here on, `epochs` was built from the batches. Before, it may be from a checkpoint that nothing has verified.
     pub(crate) own_epochs_from: Offset,
     /// See `take_unconfirmed_batches`.
-    pub(crate) unconfirmed_batches: Vec<Anchor>,
+    pub(crate) unconfirmed_batches: Box<[Anchor]>,
     pub(crate) producers: Producers,
     pub(crate) producer_schedule: ProducerSchedule,
     pub(crate) durability: Durability,
@@ -66,7 +66,7 @@ impl<D: Disk> Log<D> {
             tail: TailCache::default(),
             epochs: Epochs::default(),
             own_epochs_from: Offset::ZERO,
-            unconfirmed_batches: Vec::new(),
+            unconfirmed_batches: Box::default(),
             producers: Producers::default(),
             producer_schedule: ProducerSchedule::new(now.at),
             durability: Durability::default(),

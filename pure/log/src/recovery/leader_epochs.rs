@@ -252,13 +252,13 @@ impl<D: Disk> Log<D> {
         let summary = audit.summary().filter(|it| it.end <= self.end && it.confirms(&self.epochs));
         let moved = Vec::from_iter(stored.without(&self.epochs).chain(self.epochs.without(stored)));
         let beside = self.batches_beside(&moved, summary.map_or(Offset::ZERO, |it| it.end)..self.end)?;
-        self.unconfirmed_batches = Vec::from_iter(beside.iter().map(Anchor::of));
+        self.unconfirmed_batches = beside.iter().map(Anchor::of).collect();
         Ok(())
     }
 
     /// The batches whose leader epoch only another replica can confirm.
     pub fn take_unconfirmed_batches(&mut self) -> Vec<Anchor> {
-        std::mem::take(&mut self.unconfirmed_batches)
+        std::mem::take(&mut self.unconfirmed_batches).into_vec()
     }
 
     /// Raises the high watermark over the last compaction gap in which an epoch starts, unless `committed` is beyond it already.
