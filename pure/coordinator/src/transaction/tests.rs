@@ -676,7 +676,13 @@ fn a_partition_of_the_open_transaction_is_verified_while_another_is_being_added(
          slow
          a abort
          a verify t-0",
-        expect![[r#""#]],
+        expect![[r#"
+            a: 1000/0
+            a: done
+            a: done
+            a: t-0 done
+            a: CONCURRENT_TRANSACTIONS
+        "#]],
     );
 }
 
