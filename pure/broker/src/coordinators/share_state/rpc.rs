@@ -111,6 +111,7 @@ pub(crate) fn encode(context: &Context, to: &Address, kind: Kind, group: &Text, 
             delivery_complete_count: state.delivery_complete_count,
             state_batches: state.batches.iter().map(|batch| encode_batch!(batch, write)).collect()
         }),
+        #[expect(clippy::needless_update, reason = "the other requests have further fields")]
         Kind::Delete => {
             request!(DeleteShareGroupStateRequest, delete::DeleteStateData, op @ (Op::Delete | Op::DeleteUpTo(_)) => {
                 unknown_tagged_fields: tagged_fields(
