@@ -16,6 +16,9 @@ pub const NODES: [i32; 3] = [1, 2, 3];
 /// Ten fill a segment.
 pub const VALUE_BYTES: usize = 100_000;
 
+/// Paths with their contents.
+pub type Files = Vec<(String, Vec<u8>)>;
+
 pub struct Cluster {
     brokers: Brokers,
     pub acknowledged: Vec<String>,
@@ -88,11 +91,11 @@ impl Cluster {
     }
 
     /// The files in the root of the log directory.
-    pub fn checkpoints(&self, node: i32) -> Vec<(String, Vec<u8>)> {
+    pub fn checkpoints(&self, node: i32) -> Files {
         self.disk(node).files().into_iter().filter(|(path, _)| !path.contains('/')).collect()
     }
 
-    pub fn restore(&self, node: i32, files: &[(String, Vec<u8>)]) {
+    pub fn restore(&self, node: i32, files: &Files) {
         files.iter().for_each(|(path, bytes)| self.disk(node).write_small(path, bytes, true).expect("the disk works"));
     }
 
@@ -140,7 +143,7 @@ impl Cluster {
         files.for_each(|(path, _)| self.disk(node).remove(&path).expect("the disk works"));
     }
 
-    fn segments(&self, node: i32) -> Vec<(String, Vec<u8>)> {
+    fn segments(&self, node: i32) -> Files {
         self.disk(node)
             .files()
             .into_iter()

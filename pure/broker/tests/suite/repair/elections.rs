@@ -1,6 +1,6 @@
 //! A damaged, empty or shortened replica never overrules intact ones.
 
-use super::cluster::{Cluster, NODES};
+use super::cluster::{Cluster, Files, NODES};
 use crate::brokers::{Brokers, ROOTS};
 use crate::directories::{fetch, partitions, produce};
 use crate::share_partitions::queue::create_topic;
@@ -671,7 +671,7 @@ fn a_follower_whose_last_batch_has_taken_on_a_later_epoch_of_its_leader_is_copie
 }
 
 /// A new leader epoch begins at offset 27. Returns the cluster, and the checkpoints that its nodes had with `checkpointed` records.
-fn change_epoch_after(checkpointed: usize) -> (Cluster, [Vec<(String, Vec<u8>)>; 3]) {
+fn change_epoch_after(checkpointed: usize) -> (Cluster, [Files; 3]) {
     let mut cluster = Cluster::start(true, &[]);
     cluster.write(checkpointed - 25);
     cluster.sleep_ms(6000);
@@ -685,7 +685,7 @@ fn change_epoch_after(checkpointed: usize) -> (Cluster, [Vec<(String, Vec<u8>)>;
 }
 
 /// Leaves a killed node without a file that has the new epoch. The `flipped` batch takes on the epoch on the other side of the change.
-fn lose_new_epoch(cluster: &Cluster, node: i32, outdated: &[Vec<(String, Vec<u8>)>; 3], flipped: Option<i64>) {
+fn lose_new_epoch(cluster: &Cluster, node: i32, outdated: &[Files; 3], flipped: Option<i64>) {
     cluster.restore(node, &outdated[usize::try_from(node - 1).expect("a node id")]);
     let (disk, log) = (cluster.disk(node), cluster.log(node));
     disk.write_small("t-0/leader-epoch-checkpoint", b"", true).expect("the disk works");
