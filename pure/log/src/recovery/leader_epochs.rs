@@ -242,7 +242,7 @@ impl<D: Disk> Log<D> {
     pub(super) fn examine_epoch_starts(&mut self, audit: &Audit, stored: &Epochs) -> Result<(), Error> {
         let has_doubtful_gaps = audit.is_compacted && audit.required_end < self.end;
         let gaps = if has_doubtful_gaps { self.commit_compacted_offsets(audit.required_end) } else { Ok(()) };
-        // It may be only an index that is damaged. A read finds that again, and rebuilds it without a repair.
+        // It may be only an index that is damaged. Failing here would get the whole log copied, whereas a read rebuilds the index.
         let mut results = [gaps, self.note_unconfirmed_batches(audit, stored)].into_iter();
         results.find(|it| !matches!(it, Ok(()) | Err(Error::Corrupt { .. }))).unwrap_or(Ok(()))
     }

@@ -281,8 +281,8 @@ impl Survey {
         salvaged.start_offset > last || Header::parse(&salvaged.records).is_ok_and(continues)
     }
 
-    /// Whether this log's `last` batch, or its last committed one, is the leader's, apart from a damaged epoch. A producer's retry in another history looks the
-    /// same, so the batch before it, if there is one, must be from the leader's epoch.
+    /// Whether this log's `last` batch, or its last committed one, is the leader's, apart from a damaged epoch. A producer's retry
+    /// in another history looks the same, so the batch before it, if there is one, must be from the leader's epoch.
     fn has_raised_epoch(&self, last: Anchor, leaders: &Header) -> bool {
         Anchor { epoch: last.epoch, ..Anchor::of(leaders) } == last
             && (last.offset <= self.start || self.epochs.at(last.offset.plus(-1)) == Some(leaders.leader_epoch))
