@@ -26,17 +26,13 @@ pub(crate) fn start(shard: &mut Shard, request: Request, body: EndTxnRequest) ->
         bumps_epoch: request.version >= 5,
         fresh: None,
     };
-    if !shard.context.node.producer_connections.is_replaced((&id, end.producer), request.slot.connection) {
-        return end_transaction(shard, request, end);
+    if shard.context.node.producer_connections.is_replaced((&id, end.producer), request.slot.connection) {
+        return Step::at(shard.context.now.at.plus_ms(CLOSE_WAIT_MS), move |shard| {
+            shard.context.node.producer_connections.note_pool((&end.id, end.producer));
+            refuse(shard, &request, ErrorCode::CONCURRENT_TRANSACTIONS)
+        });
     }
-    Step::at(shard.context.now.at.plus_ms(CLOSE_WAIT_MS), move |shard| {
-        shard.context.node.producer_connections.note_pool((&end.id, end.producer));
-        end_transaction(shard, request, end)
-    })
-}
-
-fn end_transaction(shard: &mut Shard, request: Request, end: End) -> Step {
-    coordinate(shard, &end.id.clone(), Command::End(end), move |shard, reply| match reply {
+    coordinate(shard, &id, Command::End(end), move |shard, reply| match reply {
         Ok(Reply::End(Ok(producer))) => request.reply(&EndTxnResponse {
             producer_id: producer.id.0,
             producer_epoch: producer.epoch.0,

@@ -5,8 +5,8 @@
 //! of that one. So the node remembers the connection on which each producer last added partitions, and holds an EndTxn from an
 //! older one for a second. A producer closes a connection before it retries, so that close follows the late request and cancels it.
 //!
-//! If the connection stays open, the client spreads its requests over a pool of connections. The request then runs, and no later one
-//! of that producer is held.
+//! If the connection stays open, either the close is late too, or the client spreads its requests over a pool of connections. The
+//! request then gets a retriable error, and no later one of that producer is held, so that the retry of a pool succeeds.
 //!
 //! The table has a fixed size and no locks. A producer that another has displaced from its entry is unprotected until it adds
 //! partitions again.

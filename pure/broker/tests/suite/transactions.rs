@@ -221,7 +221,7 @@ fn the_markers_of_a_restarted_coordinator_are_not_taken_for_late_ones() {
 #[test]
 fn an_end_request_that_arrives_after_its_retry_does_not_end_the_next_transaction() {
     let mut producer = OldProducer::start();
-    for shard in [0, 1] {
+    for (shard, is_closed) in [(0, true), (1, true), (1, false)] {
         producer.begin();
         let stalled = producer.brokers.connect_to_shard(1, shard);
         producer.end(true);
@@ -231,7 +231,9 @@ fn an_end_request_that_arrives_after_its_retry_does_not_end_the_next_transaction
             message!(EndTxnRequest { transactional_id: "x".into(), producer_id, producer_epoch, committed: true });
         producer.brokers.send(stalled, 3, &late);
         producer.brokers.sleep_ms(500);
-        producer.brokers.disconnect(stalled);
+        if is_closed {
+            producer.brokers.disconnect(stalled);
+        }
         producer.brokers.sleep_ms(2000);
         assert_eq!(producer.outcome().0, second, "the second transaction is still open");
         producer.end(false);
@@ -240,17 +242,19 @@ fn an_end_request_that_arrives_after_its_retry_does_not_end_the_next_transaction
 }
 
 #[test]
-fn a_producer_with_a_pool_of_connections_commits_on_an_older_one_and_waits_only_once() {
+fn a_producer_with_a_pool_of_connections_commits_on_an_older_one_and_retries_only_once() {
     let mut producer = OldProducer::start();
     let older = producer.brokers.connect_to_shard(1, 1);
     let (producer_id, producer_epoch) = (producer.id, producer.epoch);
     let request =
         message!(EndTxnRequest { transactional_id: "x".into(), producer_id, producer_epoch, committed: true });
-    for ms in [1200, 200] {
+    for codes in [&[ErrorCode::CONCURRENT_TRANSACTIONS, ErrorCode::NONE][..], &[ErrorCode::NONE]] {
         let offset = producer.begin();
-        producer.brokers.send(older, 3, &request);
-        producer.brokers.sleep_ms(ms);
-        assert_eq!(producer.brokers.take::<EndTxnRequest>(older, 3).error_code, ErrorCode::NONE);
+        for code in codes {
+            producer.brokers.send(older, 3, &request);
+            producer.brokers.sleep_ms(if code.is_ok() { 200 } else { 1200 });
+            assert_eq!(producer.brokers.take::<EndTxnRequest>(older, 3).error_code, *code);
+        }
         assert_eq!(producer.outcome(), (offset + 2, Vec::new()));
     }
 }
