@@ -142,7 +142,6 @@ impl Cluster {
         ledger.borrow_mut().is_over = true;
         // The readers have ended with an earlier check. A transaction that had written nothing by then can have committed since.
         if ledger.borrow().checks > 0 && !ledger.borrow().uncopied().is_empty() {
-            types::mark!("transaction-commits-between-checks");
             let recipe = reader(&self.scenario.hosts, None);
             world.add_actor(Box::new(Reader::new(recipe, ledger.clone(), self.scenario.rng.next_u64(), false)));
         }
