@@ -190,6 +190,7 @@ impl Survey {
     #[must_use]
     pub fn stale_from(&self) -> Option<Offset> {
         let (_, start) = *self.epochs().last().filter(|_| self.may_be_stale)?;
+        types::mark!("stale-epoch-follows-a-gap", self.earlier_epochs_end.is_some_and(|end| end < start));
         Some(self.earlier_epochs_end.map_or(start, |end| end.min(start)))
     }
 
