@@ -5,7 +5,7 @@ import { execFileSync } from "node:child_process";
 import { readFileSync } from "node:fs";
 import { it } from "node:test";
 import { Tab } from "./browser.js";
-import { directory, stop, until } from "./processes.js";
+import { directory, eventually, stop, until } from "./processes.js";
 
 export function administration(world) {
   it("serves the manual's example of the API", () => {
@@ -56,9 +56,10 @@ export function administration(world) {
           body: JSON.stringify({ user: "alice", password: secret }),
         })
       ).status;
-    assert.deepEqual([await signIn("first"), await signIn("second")], [401, 200]);
+    await eventually(async () => assert.equal(await signIn("first"), 401));
+    assert.equal(await signIn("second"), 200);
     await admin.submit("Delete alice", { "Type alice to confirm": "alice" }, "Delete");
-    await admin.rows("Users").filter({ hasText: "alice" }).waitFor({ state: "detached" });
+    await admin.lacks("Users", "alice");
   });
 
   it("adds and deletes ACLs, and explains a denial", async () => {
@@ -84,7 +85,7 @@ export function administration(world) {
     await check("An ACL denies User:intern READ on topic ord*");
     await admin.review("acls");
     await admin.submit("Delete DENY User:intern READ on TOPIC ord* from *", {}, "Delete");
-    await admin.rows("ACLs").filter({ hasText: "Deny" }).waitFor({ state: "detached" });
+    await admin.lacks("ACLs", "Deny");
     await check("An ACL allows");
   });
 
@@ -131,9 +132,8 @@ export function administration(world) {
     );
     await admin.row("Quotas", "25%");
     await admin.review("quotas");
-    assert.deepEqual(await cluster.json("quota list"), [
-      { entity: { user: null, "client-id": "reports" }, limits: { request_percentage: 25 } },
-    ]);
+    const quota = { entity: { user: null, "client-id": "reports" }, limits: { request_percentage: 25 } };
+    await eventually(async () => assert.deepEqual(await cluster.json("quota list"), [quota]));
     await admin.submit("Delete User (default), Client id reports", {}, "Delete");
     await admin.sees("No quotas");
   });
@@ -169,11 +169,11 @@ export function administration(world) {
     await admin.submit("Cancel all", {}, "Cancel reassignments");
     await admin.submit("Remove throttles", {}, "Remove");
     await admin.sees("Removed the throttles");
-    assert.doesNotMatch(await cluster.run("topic describe archive"), /throttled/);
+    await eventually(async () => assert.doesNotMatch(await cluster.run("topic describe archive"), /throttled/));
     await admin.submit("Drain broker 3", {}, "Preview");
     await admin.press("Start");
     await admin.sees(/^Moved \d+ partitions?$/, "is still a voter");
-    assert.equal((await replicas())[2], 0);
+    await eventually(async () => assert.equal((await replicas())[2], 0));
     assert.equal((await cluster.json("broker list"))[2].cordoned, true);
     await cluster.run("broker uncordon 3");
     await admin.submit("Balance cluster", {}, "Preview");
@@ -182,7 +182,9 @@ export function administration(world) {
       .locator(".card", { hasText: "Balance the cluster" })
       .getByText(/^done$/)
       .waitFor();
-    const counts = await replicas();
-    assert(Math.max(...counts) - Math.min(...counts) <= 1, `${counts}`);
+    await eventually(async () => {
+      const counts = await replicas();
+      assert(Math.max(...counts) - Math.min(...counts) <= 1, `${counts}`);
+    });
   });
 }

@@ -108,8 +108,13 @@ export class Tab {
     }
   }
 
+  /** An open dialog hides the page's tables, so a missing row does not show that a change is done: use `lacks`. */
+  table(name) {
+    return this.scope.getByRole("group", { name, exact: true });
+  }
+
   rows(table) {
-    return this.scope.getByRole("group", { name: table, exact: true }).locator("tbody tr");
+    return this.table(table).locator("tbody tr");
   }
 
   /** Waits for a row that has all of these texts. */
@@ -118,6 +123,11 @@ export class Tab {
       .reduce((rows, hasText) => rows.filter({ hasText }), this.rows(table))
       .first()
       .waitFor();
+  }
+
+  /** Waits until no dialog is open, and the table is shown without this text. */
+  lacks(table, hasNotText) {
+    return this.table(table).filter({ hasNotText }).waitFor();
   }
 
   column(table, index) {

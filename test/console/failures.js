@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { it } from "node:test";
-import { stop, until } from "./processes.js";
+import { eventually, stop, until } from "./processes.js";
 
 export function failures(world) {
   it("shows a broker in maintenance", async () => {
@@ -98,7 +98,6 @@ export function failures(world) {
 
   it("changes topics, users, ACLs and quotas with a broker down", async () => {
     const { admin, cluster } = world;
-    const gone = (table, hasText) => admin.rows(table).filter({ hasText }).waitFor({ state: "detached" });
     await admin.go("topic?topic=degraded&tab=configuration");
     await admin.submit("Edit max.message.bytes", { Value: "3000000" }, "Save");
     await admin.row("Configuration", "max.message.bytes", "3000000");
@@ -113,15 +112,15 @@ export function failures(world) {
     const access = { Principal: "oncall", Operation: "READ", "Resource type": "TOPIC", "Resource name": "orders" };
     await admin.submit("Add ACL", access, "Add");
     await admin.submit("Delete ALLOW User:oncall READ on TOPIC orders from *", {}, "Delete");
-    await gone("ACLs", "oncall");
+    await admin.lacks("ACLs", "oncall");
     await admin.go("quotas");
     await admin.submit("Add quota", { User: "oncall", "Produce (bytes/s)": "1048576" }, "Save");
     await admin.submit("Delete User oncall", {}, "Delete");
     await admin.sees("No quotas");
     await admin.go("users");
     await admin.submit("Delete oncall", { "Type oncall to confirm": "oncall" }, "Delete");
-    await gone("Users", "oncall");
-    assert.doesNotMatch(await cluster.run("user list"), /oncall/);
+    await admin.lacks("Users", "oncall");
+    await eventually(async () => assert.doesNotMatch(await cluster.run("user list"), /oncall/));
   });
 
   it("aborts a transaction and deletes a group with a broker down", async () => {
@@ -164,8 +163,10 @@ export function failures(world) {
     await admin.press("Preview");
     await admin.press("Start");
     await admin.sees(/still has \d+ replicas?: .*start broker 3 and drain it again/);
-    const [{ replicas }] = (await cluster.json("topic describe strict")).partitions;
-    assert.deepEqual(replicas.toSorted(), [1, 2]);
+    await eventually(async () => {
+      const [{ replicas }] = (await cluster.json("topic describe strict")).partitions;
+      assert.deepEqual(replicas.toSorted(), [1, 2]);
+    });
   });
 
   it("names a lost quorum, and calls no list empty while a coordinator is down", async () => {

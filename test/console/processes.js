@@ -57,6 +57,17 @@ export async function until(what, probe, seconds = 40) {
   throw new Error(`timed out waiting for ${what}`);
 }
 
+/** Repeats assertions about metadata until they hold: a command reads from any broker, and each applies a change on its own. */
+export async function eventually(check, seconds = 10) {
+  for (const deadline = Date.now() + seconds * 1000; ; await sleep(100)) {
+    try {
+      return await check();
+    } catch (error) {
+      if (error.code !== "ERR_ASSERTION" || Date.now() > deadline) throw error;
+    }
+  }
+}
+
 /** The URL that `vltava serve` or `vltava console` prints. */
 export function consoleUrl(child) {
   return until("the console's URL", () => {

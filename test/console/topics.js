@@ -2,6 +2,7 @@
 
 import assert from "node:assert/strict";
 import { it } from "node:test";
+import { eventually } from "./processes.js";
 
 export function topics(world) {
   it("creates a topic, and shows why an invalid one fails", async () => {
@@ -35,7 +36,7 @@ export function topics(world) {
     await admin.press("Save");
     await admin.row("Configuration", /^retention\.ms/, "default");
     await admin.review("topic-configuration");
-    assert.doesNotMatch(await cluster.run("topic describe payments"), /86400000/);
+    await eventually(async () => assert.doesNotMatch(await cluster.run("topic describe payments"), /86400000/));
     await admin.follow("Partitions");
     await admin.row("Partitions", "2 of 2");
     await admin.submit("Add partitions", { "Total partitions": "4" }, "Add partitions");
