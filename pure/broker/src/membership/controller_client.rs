@@ -6,7 +6,7 @@ use crate::interface::backup::{PartitionUploads, UploadReport};
 use crate::interface::balancer::LoadReport;
 use crate::interface::condition::ConditionReport;
 use crate::interface::operation::{ControllerOp, Outcome, ReplyTo};
-use crate::interface::rpc::{METADATA_OFFSET_TAG, Rpc, RpcChannel, RpcError, software_request};
+use crate::interface::rpc::{METADATA_OFFSET_TAG, Rpc, RpcChannel, RpcError, software_request, tagged};
 use crate::membership::Membership;
 use crate::membership::broker_lifecycle::previous_epoch;
 use crate::membership::condition_requests::{maintenance_request, reported_condition, reserved};
@@ -254,9 +254,8 @@ impl Membership {
         let version = if request.cordoned_log_dirs.is_some() { 2 } else { 1 };
         let call = (RpcChannel::Heartbeat, version, &request);
         self.call_controller_then(context, call, to, |membership, now, response| {
-            let field = response.unknown_tagged_fields.get(METADATA_OFFSET_TAG);
-            if let Some(bytes) = field.and_then(|bytes| bytes.first_chunk()) {
-                membership.staleness.note_offset(now, types::Offset(i64::from_be_bytes(*bytes)));
+            if let Some(bytes) = tagged(&response.unknown_tagged_fields, METADATA_OFFSET_TAG) {
+                membership.staleness.note_offset(now, types::Offset(i64::from_be_bytes(bytes)));
             }
             match response.error_code {
                 ErrorCode::NONE => Outcome::Controller(Reply::Heartbeat(Ok(HeartbeatReply {

@@ -4,7 +4,7 @@ use super::RETRY_MS;
 use super::copying::Stage;
 use crate::context::Context;
 use crate::interface::repair::{PeerRequest, PeerRequestKind, ScrubRequest};
-use crate::interface::rpc::{PURGED_TAG, RpcChannel, RpcError};
+use crate::interface::rpc::{PURGED_TAG, RpcChannel, RpcError, tagged};
 use crate::interface::{Level, LogFields};
 use crate::replicas::Replicas;
 use crate::replication::Replication;
@@ -106,8 +106,7 @@ impl Replication {
             Some(Records::External { .. }) | None => bytes::Bytes::new(),
         };
         let is_being_added = part.is_being_added && super::is_being_added(context, partition);
-        let purged = data.unknown_tagged_fields.get(PURGED_TAG);
-        if let Some(purged) = purged.and_then(|value| Some(Offset(i64::from_be_bytes(*value.first_chunk()?)))) {
+        if let Some(purged) = tagged(&data.unknown_tagged_fields, PURGED_TAG).map(i64::from_be_bytes).map(Offset) {
             if replica.is_outdated(purged) && context.compares_logs(partition) {
                 return replicas.rebuild_outdated(context, partition, OLDER_COPY);
             }
