@@ -21,6 +21,7 @@ use crate::interface::forward_attempts::Attempt;
 use crate::interface::operation::{Marker, Outcome, PartitionOp, ShardOp};
 use crate::interface::rpc::{ATTEMPT_TAG, DECIDED_AT_TAG, LEADER_EPOCHS_TAG, tagged_fields};
 use crate::interface::rpc::{Address, Rpc, RpcChannel, decode_result};
+use crate::interface::{Level, LogFields};
 use crate::replicas::Replicas;
 use coordinator::transaction::{Coordinator, MarkerRequest, NamedPartition, Next};
 use std::collections::{BTreeMap, BTreeSet};
@@ -32,6 +33,8 @@ use wire::{WriteTxnMarkersRequest, WriteTxnMarkersResponse};
 const TIMEOUT_MS: u64 = 10_000;
 /// The backoff before rejected markers are sent again.
 const RETRY_MS: u64 = 50;
+/// Leaders refuse markers during every election, so only a longer refusal is logged, and at most this often by a shard.
+const WARNING_MS: u64 = 30_000;
 const VERSION: i16 = 2;
 
 /// A transactional id and its partition of `__transaction_state`.
@@ -44,6 +47,7 @@ pub(super) struct Markers {
     /// Shared by all transactions of this shard, and advanced when a request fails. It never decreases on one connection.
     generation: Option<Attempt>,
     retry_at: Option<Instant>,
+    muted_until: Instant,
 }
 
 struct InFlight {
@@ -51,6 +55,7 @@ struct InFlight {
     marking: MarkerRequest,
     /// Set only in a cluster with a bucket.
     decided_at: Option<Timestamp>,
+    warn_at: Instant,
     attempt: u64,
     /// The number of nodes that have not responded to that attempt.
     pending_nodes: usize,
@@ -70,7 +75,9 @@ impl Transactions {
             let key = (partition, marking.id.clone());
             let coordinator = self.host.active(partition).filter(|_| context.image.has_used_bucket());
             let decided_at = coordinator.and_then(|coordinator| coordinator.decided_at(&marking.id));
-            self.markers.in_flight.insert(key.clone(), InFlight { marking, decided_at, attempt: 0, pending_nodes: 0 });
+            let warn_at = context.now.at.plus_ms(WARNING_MS);
+            let in_flight = InFlight { marking, decided_at, warn_at, attempt: 0, pending_nodes: 0 };
+            self.markers.in_flight.insert(key.clone(), in_flight);
             self.mark(context, replicas, key);
         }
     }
@@ -87,7 +94,7 @@ impl Transactions {
 
     /// Sends a transaction's markers to the leaders of all partitions that have none yet.
     fn mark(&mut self, context: &mut Context, replicas: &mut Replicas, key: Key) {
-        let Some(InFlight { marking, decided_at, attempt, pending_nodes }) = self.markers.in_flight.get_mut(&key)
+        let Some(InFlight { marking, decided_at, attempt, pending_nodes, .. }) = self.markers.in_flight.get_mut(&key)
         else {
             return;
         };
@@ -173,6 +180,12 @@ impl Transactions {
         in_flight.pending_nodes = in_flight.pending_nodes.saturating_sub(1);
         // The partition can have a newer producer epoch only if this transaction has already ended there.
         let has_ended = |code: ErrorCode| code.is_ok() || code == ErrorCode::INVALID_PRODUCER_EPOCH;
+        if context.now.at >= in_flight.warn_at.max(self.markers.muted_until)
+            && let Some((place, code)) = results.iter().find(|(_, code)| !has_ended(*code))
+        {
+            self.markers.muted_until = context.now.at.plus_ms(WARNING_MS);
+            warn_of_refusal(context, &key.1, place, *code);
+        }
         let marked: BTreeSet<NamedPartition> =
             results.into_iter().filter(|(_, code)| has_ended(*code)).map(|(place, _)| place).collect();
         in_flight.marking.partitions.retain(|place| !marked.contains(place));
@@ -185,6 +198,14 @@ impl Transactions {
             context.set_timer_by(&mut self.markers.retry_at, context.now.at.plus_ms(RETRY_MS), Deadline::Markers);
         }
     }
+}
+
+fn warn_of_refusal(context: &mut Context, id: &Text, (topic, partition): &NamedPartition, code: ErrorCode) {
+    let text = format!(
+        "the transaction of `{id}` cannot complete, because the leader of {topic}-{partition} refuses its marker with {code}; \
+         read_committed consumers of that partition wait while it is retried: see `vltava doctor`"
+    );
+    context.log_about(LogFields::partition(topic.clone(), *partition), Level::Warn, text);
 }
 
 fn request(context: &Context, marker: Marker, places: &[NamedPartition], sent: Attempt) -> WriteTxnMarkersRequest {

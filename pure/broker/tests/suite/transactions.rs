@@ -219,6 +219,29 @@ fn the_markers_of_a_restarted_coordinator_are_not_taken_for_late_ones() {
 }
 
 #[test]
+fn a_marker_that_stays_refused_is_logged_twice_a_minute() {
+    use incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig};
+    let mut producer = OldProducer::start();
+    producer.begin();
+    let configs =
+        vec![AlterableConfig { name: "min.insync.replicas".into(), value: Some("2".into()), ..Default::default() }];
+    let resources =
+        vec![AlterConfigsResource { resource_type: 2, resource_name: TOPIC, configs, ..Default::default() }];
+    producer.brokers.exchange(1, 1, &message!(IncrementalAlterConfigsRequest { resources }));
+    producer.brokers.stop(3);
+    producer.decide(true);
+    let warning = "of `x` cannot complete, because the leader of t-0 refuses its marker with NOT_ENOUGH_REPLICAS";
+    let warnings_after = |brokers: &mut Brokers, ms| {
+        brokers.sleep_ms(ms);
+        brokers.lines.iter().filter(|line| line.contains(warning)).count()
+    };
+    assert_eq!([25_000, 10_000, 30_000].map(|ms| warnings_after(&mut producer.brokers, ms)), [0, 1, 2]);
+    producer.brokers.restart(3, &[0]);
+    assert_eq!(warnings_after(&mut producer.brokers, 60_000), 2);
+    assert_eq!(producer.outcome(), (2, Vec::new()));
+}
+
+#[test]
 fn an_end_request_that_arrives_after_its_retry_does_not_end_the_next_transaction() {
     let mut producer = OldProducer::start();
     for (shard, is_closed) in [(0, true), (1, true), (1, false)] {
