@@ -110,6 +110,7 @@ export function administration(world) {
   it("tells a user who may not remove throttles so, and checks the access of a name with a colon", async () => {
     const { admin, cluster } = world;
     await cluster.run("user add ops:1 --password-file -", "ops-secret");
+    await until("the user", async () => (await admin.api("users")).text.includes("ops:1"));
     await admin.api("acl/create", { principal: "User:ops:1", operation: "ALTER", resource_type: "CLUSTER" });
     const tab = await (await Tab.open(world.browser, cluster.url)).signIn("ops:1", "ops-secret");
     await tab.go("balance");
@@ -176,6 +177,7 @@ export function administration(world) {
     await eventually(async () => assert.equal((await replicas())[2], 0));
     assert.equal((await cluster.json("broker list"))[2].cordoned, true);
     await cluster.run("broker uncordon 3");
+    await until("the end of the cordon", async () => !(await cluster.json("broker list"))[2].cordoned);
     await admin.submit("Balance cluster", {}, "Preview");
     await admin.press("Start");
     await admin.page

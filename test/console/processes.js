@@ -63,7 +63,7 @@ export async function eventually(check, seconds = 10) {
     try {
       return await check();
     } catch (error) {
-      if (error.code !== "ERR_ASSERTION" || Date.now() > deadline) throw error;
+      if (Date.now() > deadline) throw error;
     }
   }
 }

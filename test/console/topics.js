@@ -21,7 +21,7 @@ export function topics(world) {
     await admin.fill({ "Replication factor": "2" });
     await admin.press("Create");
     await admin.sees("Created topic payments", "No records here");
-    assert.match(await cluster.run("topic describe payments"), /retention\.ms.*86400000/);
+    await eventually(async () => assert.match(await cluster.run("topic describe payments"), /retention\.ms.*86400000/));
   });
 
   it("configures a topic and adds partitions", async () => {
