@@ -117,6 +117,10 @@ impl Replicas {
         let is_other = |node: &NodeId| *node != context.node.id && Some(*node) != state.leader;
         let mut followers = followers.unwrap_or_else(|| state.replicas.iter().copied().filter(is_other).collect());
         match followers.pop() {
+            // Its timeout would keep the shard's other checks waiting.
+            Some(to) if context.image.broker(to).is_none_or(|it| it.fenced) => {
+                self.delay_epoch_check(context, partition);
+            }
             Some(to) => self.request_epoch(context, to, Check { followers: Some(followers), ..check }),
             None if self.table.log(partition).is_some() => self.rebuild_outdated(context, partition, WRONG_EPOCH),
             None => {}
