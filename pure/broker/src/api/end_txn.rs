@@ -26,11 +26,15 @@ pub(crate) fn start(shard: &mut Shard, request: Request, body: EndTxnRequest) ->
         bumps_epoch: request.version >= 5,
         fresh: None,
     };
-    if shard.context.node.producer_connections.is_replaced((&id, end.producer), request.slot.connection) {
-        return Step::at(shard.context.now.at.plus_ms(CLOSE_WAIT_MS), move |shard| {
-            shard.context.node.producer_connections.note_pool((&end.id, end.producer));
-            refuse(shard, &request, ErrorCode::CONCURRENT_TRANSACTIONS)
-        });
+    let (producers, connection) = (&shard.context.node.producer_connections, request.slot.connection);
+    if producers.is_replaced((&id, end.producer), connection) {
+        if !shard.connections.is_suspected(connection) {
+            return Step::at(shard.context.now.at.plus_ms(CLOSE_WAIT_MS), move |shard| {
+                shard.connections.suspect(connection);
+                refuse(shard, &request, ErrorCode::CONCURRENT_TRANSACTIONS)
+            });
+        }
+        producers.note_pool((&id, end.producer));
     }
     coordinate(shard, &id, Command::End(end), move |shard, reply| match reply {
         Ok(Reply::End(Ok(producer))) => request.reply(&EndTxnResponse {

@@ -6,7 +6,8 @@
 //! older one for a second. A producer closes a connection before it retries, so that close follows the late request and cancels it.
 //!
 //! If the connection stays open, either the close is late too, or the client spreads its requests over a pool of connections. The
-//! request then gets a retriable error, and no later one of that producer is held, so that the retry of a pool succeeds.
+//! request then gets a retriable error. Only a pool sends another EndTxn on that connection. That one is not held, and neither is
+//! a later one of the same producer and epoch.
 //!
 //! The table has a fixed size and no locks. A producer that another has displaced from its entry is unprotected until it adds
 //! partitions again.

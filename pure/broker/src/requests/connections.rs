@@ -68,6 +68,8 @@ struct Session {
     muted: Option<Mute>,
     /// When it first got outdated metadata.
     misled_at: Option<Instant>,
+    /// One of its EndTxn requests was refused as possibly late; see `interface::producer_connections`.
+    is_suspected: bool,
     meter: Meter,
 }
 
@@ -163,6 +165,7 @@ impl Connections {
             paused: false,
             muted: None,
             misled_at: None,
+            is_suspected: false,
             meter: Meter::new(now),
         };
         self.sessions.insert(connection, session);
@@ -259,6 +262,15 @@ impl Connections {
     /// The connection gets outdated metadata. Returns how long ago it first did.
     pub fn note_misled(&mut self, now: Instant, connection: ConnId) -> u64 {
         self.sessions.get_mut(&connection).map_or(0, |session| now.ms_since(*session.misled_at.get_or_insert(now)))
+    }
+
+    /// An EndTxn from the connection is refused, because its client may have abandoned it.
+    pub fn suspect(&mut self, connection: ConnId) {
+        self.sessions.entry(connection).and_modify(|session| session.is_suspected = true);
+    }
+
+    pub fn is_suspected(&self, connection: ConnId) -> bool {
+        self.sessions.get(&connection).is_some_and(|session| session.is_suspected)
     }
 
     /// Whether the connection's usage is already charged to the client id of this request.

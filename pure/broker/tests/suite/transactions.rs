@@ -107,15 +107,26 @@ impl OldProducer {
         let mut brokers = Brokers::start(3, 1, 2, &[]);
         create_topic(&mut brokers, "__transaction_state", &[&[1]], &[]);
         create_topic(&mut brokers, &TOPIC, &[&[2, 3]], &[]);
+        let mut producer = OldProducer { brokers, id: -1, epoch: -1, sequence: 0 };
+        producer.initialize();
+        producer
+    }
+
+    /// Begins a new epoch, which aborts an open transaction.
+    fn initialize(&mut self) {
         let request = message!(InitProducerIdRequest {
             transactional_id: Some("x".into()),
             transaction_timeout_ms: 60_000,
             producer_id: -1,
             producer_epoch: -1
         });
-        let begun = brokers.exchange(1, 4, &request);
+        let mut begun = self.brokers.exchange(1, 4, &request);
+        if begun.error_code == ErrorCode::CONCURRENT_TRANSACTIONS {
+            self.brokers.sleep_ms(1000);
+            begun = self.brokers.exchange(1, 4, &request);
+        }
         assert_eq!(begun.error_code, ErrorCode::NONE);
-        OldProducer { brokers, id: begun.producer_id, epoch: begun.producer_epoch, sequence: 0 }
+        (self.id, self.epoch, self.sequence) = (begun.producer_id, begun.producer_epoch, 0);
     }
 
     /// Begins a transaction with one record, and returns its offset.
@@ -244,7 +255,7 @@ fn a_marker_that_stays_refused_is_logged_twice_a_minute() {
 #[test]
 fn an_end_request_that_arrives_after_its_retry_does_not_end_the_next_transaction() {
     let mut producer = OldProducer::start();
-    for (shard, is_closed) in [(0, true), (1, true), (1, false)] {
+    for (shard, is_closed) in [(0, true), (1, true), (1, false), (0, false), (1, true)] {
         producer.begin();
         let stalled = producer.brokers.connect_to_shard(1, shard);
         producer.end(true);
@@ -261,6 +272,22 @@ fn an_end_request_that_arrives_after_its_retry_does_not_end_the_next_transaction
         assert_eq!(producer.outcome().0, second, "the second transaction is still open");
         producer.end(false);
         assert_eq!(producer.outcome().1.last(), Some(&second));
+    }
+}
+
+#[test]
+fn a_pooled_connection_is_not_refused_again_in_the_next_epoch() {
+    let mut producer = OldProducer::start();
+    let older = producer.brokers.connect_to_shard(1, 1);
+    for code in [ErrorCode::CONCURRENT_TRANSACTIONS, ErrorCode::NONE] {
+        producer.begin();
+        let (producer_id, producer_epoch) = (producer.id, producer.epoch);
+        let request =
+            message!(EndTxnRequest { transactional_id: "x".into(), producer_id, producer_epoch, committed: true });
+        producer.brokers.send(older, 3, &request);
+        producer.brokers.sleep_ms(1200);
+        assert_eq!(producer.brokers.take::<EndTxnRequest>(older, 3).error_code, code);
+        producer.initialize();
     }
 }
 
