@@ -28,9 +28,9 @@ pub(crate) fn start(shard: &mut Shard, request: Request, body: EndTxnRequest) ->
     };
     let (producers, connection) = (&shard.context.node.producer_connections, request.slot.connection);
     if producers.is_replaced((&id, end.producer), connection) {
-        if !shard.connections.is_suspected(connection) {
+        if !shard.connections.has_refused_end_txn(connection) {
             return Step::at(shard.context.now.at.plus_ms(CLOSE_WAIT_MS), move |shard| {
-                shard.connections.suspect(connection);
+                shard.connections.note_refused_end_txn(connection);
                 refuse(shard, &request, ErrorCode::CONCURRENT_TRANSACTIONS)
             });
         }

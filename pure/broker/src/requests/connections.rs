@@ -69,7 +69,7 @@ struct Session {
     /// When it first got outdated metadata.
     misled_at: Option<Instant>,
     /// One of its EndTxn requests was refused as possibly late; see `interface::producer_connections`.
-    is_suspected: bool,
+    has_refused_end_txn: bool,
     meter: Meter,
 }
 
@@ -165,7 +165,7 @@ impl Connections {
             paused: false,
             muted: None,
             misled_at: None,
-            is_suspected: false,
+            has_refused_end_txn: false,
             meter: Meter::new(now),
         };
         self.sessions.insert(connection, session);
@@ -265,12 +265,12 @@ impl Connections {
     }
 
     /// An EndTxn from the connection is refused, because its client may have abandoned it.
-    pub fn suspect(&mut self, connection: ConnId) {
-        self.sessions.entry(connection).and_modify(|session| session.is_suspected = true);
+    pub fn note_refused_end_txn(&mut self, connection: ConnId) {
+        self.sessions.entry(connection).and_modify(|session| session.has_refused_end_txn = true);
     }
 
-    pub fn is_suspected(&self, connection: ConnId) -> bool {
-        self.sessions.get(&connection).is_some_and(|session| session.is_suspected)
+    pub fn has_refused_end_txn(&self, connection: ConnId) -> bool {
+        self.sessions.get(&connection).is_some_and(|session| session.has_refused_end_txn)
     }
 
     /// Whether the connection's usage is already charged to the client id of this request.
