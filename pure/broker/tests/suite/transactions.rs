@@ -231,14 +231,9 @@ fn the_markers_of_a_restarted_coordinator_are_not_taken_for_late_ones() {
 
 #[test]
 fn a_marker_that_stays_refused_is_logged_twice_a_minute() {
-    use incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig};
     let mut producer = OldProducer::start();
     producer.begin();
-    let configs =
-        vec![AlterableConfig { name: "min.insync.replicas".into(), value: Some("2".into()), ..Default::default() }];
-    let resources =
-        vec![AlterConfigsResource { resource_type: 2, resource_name: TOPIC, configs, ..Default::default() }];
-    producer.brokers.exchange(1, 1, &message!(IncrementalAlterConfigsRequest { resources }));
+    crate::throttles::configure(&mut producer.brokers, 2, &TOPIC, &[("min.insync.replicas", "2")]);
     producer.brokers.stop(3);
     producer.decide(true);
     let warning = "of `x` cannot complete, because the leader of t-0 refuses its marker with NOT_ENOUGH_REPLICAS";
