@@ -48,7 +48,7 @@ pub const FIRST_RELEASE: i16 = 1;
 /// Build 9a06232, the last that does not register its level.
 pub const SECOND_RELEASE: i16 = 2;
 /// The highest level of this build. From level 3 on, every node enforces the gate.
-pub const LATEST: i16 = 6;
+pub const LATEST: i16 = 7;
 /// The highest level of release 0.5 (96c3b75c), the oldest that may run beside this build.
 pub const PREVIOUS_RELEASE: i16 = 5;
 /// The first level that runs beside Kafka, and covers everything that Kafka 4.4 may have enabled.

@@ -1,4 +1,4 @@
-//! A rolling upgrade from the previous level, beside the other faults. An old node is this build with `vltava.version.max`.
+//! A rolling upgrade from an earlier level, beside the other faults. An old node is this build with `vltava.version.max`.
 
 use super::{Cluster, RECOVERY_MS};
 use crate::actors::Finalizer;
@@ -12,14 +12,14 @@ use std::rc::Rc;
 use types::Text;
 
 const LEVEL_MAX: &str = "vltava.version.max";
-const LATEST: i16 = 6;
+const LATEST: i16 = 7;
 
 impl Cluster {
     pub(super) fn upgrade_settings(&self) -> Option<(String, String)> {
         // Derived without a draw, so that the other settings of a seed stay the same.
         let mut rng = self.scenario.rng.clone();
-        let skipped = if rng.one_in(2) { 2 } else { i16::from(rng.one_in(2)) };
-        self.has(Part::Upgrade).then(|| (LEVEL_MAX.to_owned(), (LATEST - 1 - skipped).to_string()))
+        let level = (3..LATEST - 1).find(|_| rng.one_in(2)).unwrap_or(LATEST - 1);
+        self.has(Part::Upgrade).then(|| (LEVEL_MAX.to_owned(), level.to_string()))
     }
 
     pub(super) fn upgrade_one(&mut self, world: &mut Sim) {
