@@ -73,7 +73,7 @@ jobs:
       fail-fast: false
       matrix:
         include:
-          - { checks: checksums contents refusals archive deb images crates, runner: ubuntu-24.04 }
+          - { checks: checksums contents refusals unpacked_archive unpacked_deb archive deb images crates, runner: ubuntu-24.04 }
           - { checks: source, runner: ubuntu-24.04 }
           - { checks: arm, runner: ubuntu-24.04-arm }
           - { checks: macos, runner: macos-15 }

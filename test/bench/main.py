@@ -53,7 +53,8 @@ def main(arguments: list[str]) -> int:
 
 def build_missing(options: Options, groups: list[Group]) -> None:
     options.broker = options.broker or build.broker()
-    options.load = options.load or build.package("load", "vltava-bench-load")
+    if any(group.name != "binary" for group in groups):
+        options.load = options.load or build.package("load", "vltava-bench-load")
     if any(group.has_floor for group in groups):
         options.fleet = options.fleet or build.package("fleet", "vltava-bench-fleet")
     if any(group.name == "clients" for group in groups):

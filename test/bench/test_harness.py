@@ -2,6 +2,7 @@
 
 import re
 import shlex
+import struct
 import sys
 import tempfile
 import unittest
@@ -14,7 +15,7 @@ from harness.results import SUSTAINED, Results, ratio
 from harness.systems import BASELINE, Floor, Kafka, Vltava
 from page import generator, tables
 from page.figures import HEADLINES, Row
-from scenarios import plan
+from scenarios import binary, plan
 
 
 def selected(arguments):
@@ -67,9 +68,23 @@ class Plan(unittest.TestCase):
             "--only page --skip fleet,*busy*", "Vltava:0 baseline:0 floor:0 Kafka:012 floor:1 Vltava:1 Vltava:2 floor:2"
         )
 
+    def test_the_binary_is_measured_once_and_not_on_kafka(self):
+        self.check("--only binary-size", "Vltava:0 baseline:0")
+
     def test_headline_figures_have_three_rounds_on_both_systems(self):
         for row in HEADLINES.values():
             self.assertEqual(plan.PAGE[row.scenario][:2], (3, 3))
+
+
+class BinarySize(unittest.TestCase):
+    def test_symbols_after_the_last_segment_do_not_count(self):
+        header = struct.pack("<32sQ14xHH6x", b"\x7fELF\x02\x01", 64, 56, 2)
+        segments = b"".join(struct.pack("<8xQ16xQ16x", *segment) for segment in [(200, 100), (0, 200)])
+        self.assertEqual(binary.loaded_bytes((header + segments).ljust(1000)), 300)
+
+    def test_a_script_is_an_error(self):
+        with self.assertRaisesRegex(BenchError, "ELF"):
+            binary.loaded_bytes(b"#!/bin/sh")
 
 
 def results(text):

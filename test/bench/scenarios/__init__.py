@@ -8,6 +8,7 @@ from harness import BenchError
 from harness.options import Options
 from harness.trial import Group
 from scenarios import (
+    binary,
     clients,
     coordinators,
     fleet,
@@ -31,6 +32,7 @@ MODULES = (
     latency,
     coordinators,
     lifecycle,
+    binary,
     security,
     replication,
     scale,

@@ -64,9 +64,9 @@ def rounds(group: Group, scenario: str, system: System, options: Options) -> int
     if isinstance(system, Floor):
         limit = limits.vltava if group.has_floor else 0
     elif isinstance(system, Kafka):
-        limit = 0 if scenario in NOT_ON_KAFKA or group.name == "clients" else limits.kafka
+        limit = 0 if scenario in NOT_ON_KAFKA or group.name in ("clients", "binary") else limits.kafka
     elif system.name == BASELINE:
         limit = 0 if group.name == "clients" else limits.baseline
     else:
         limit = limits.vltava
-    return min(limit, options.rounds)
+    return min(limit, 1 if group.name == "binary" else options.rounds)
