@@ -17,6 +17,7 @@ mod compat;
 mod conditions;
 mod context;
 mod coordinators;
+pub mod founding;
 mod health;
 pub mod in_memory;
 mod interface;
@@ -77,8 +78,8 @@ pub use metadata::config::{Setting, Settings};
 pub use metadata::{Image, names, remote_storage, setting, upgrade, zookeeper};
 pub use metadata_repair::MetadataRepair;
 pub use probe::{
-    MemberRequest, api_versions_request, cluster_id_request, read_cluster_id, read_member_request,
-    refuse_outdated_controller,
+    MemberRequest, api_versions_request, cluster_id_request, empty_node_client_id, read_cluster_id, read_empty_node,
+    read_member_request, refuse_outdated_controller,
 };
 pub use recovery::{PartitionFate, Recovery};
 pub use requests::client_metrics::{CLIENT_LABELS, decode as decode_client_metrics};

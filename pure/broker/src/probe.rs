@@ -4,7 +4,7 @@ use crate::interface::rpc::decode_response;
 use bytes::Bytes;
 use metadata::upgrade;
 use types::codec::Reader;
-use types::{ErrorCode, Text};
+use types::{ErrorCode, NodeId, Text};
 use wire::{
     ApiKey, ApiVersionsRequest, ApiVersionsResponse, BeginQuorumEpochRequest, Call, DescribeClusterRequest,
     RequestHeader,
@@ -20,6 +20,7 @@ pub(crate) const FEATURES_VERSION: i16 = 4;
 const CLIENT_ID: Text = Text::from_static("vltava-join");
 /// The client ids of a Vltava node and of Kafka's quorum client. A node uses them only once it has a cluster id.
 const MEMBER_PREFIXES: [&str; 2] = ["vltava-node-", "raft-client-"];
+const EMPTY_NODE_PREFIX: &str = "vltava-empty-";
 
 /// What a node that has no cluster yet learns from the request of one that has.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -47,6 +48,19 @@ pub fn read_member_request(frame: Bytes) -> Option<MemberRequest> {
     let begin = is_begin.then(|| <BeginQuorumEpochRequest as Call>::decode(&mut reader, version).ok()).flatten();
     let endpoint = begin.and_then(|begin| begin.leader_endpoints.into_iter().next());
     Some(endpoint.map_or(MemberRequest::Other, |at| MemberRequest::Leader(at.host.detached(), at.port)))
+}
+
+/// The client id with which a node shows that it has no cluster yet.
+#[must_use]
+pub fn empty_node_client_id(node: NodeId) -> String {
+    format!("{EMPTY_NODE_PREFIX}{node}")
+}
+
+/// The sender of a request without its length prefix, if that node has no cluster yet.
+#[must_use]
+pub fn read_empty_node(frame: Bytes) -> Option<NodeId> {
+    let (_, header) = RequestHeader::read(&mut Reader::new(frame)).ok()?;
+    header.client_id?.strip_prefix(EMPTY_NODE_PREFIX)?.parse().ok().map(NodeId)
 }
 
 /// A DescribeCluster request, with its length prefix. Kafka rejects it unless `of_controllers` matches the kind of listener.

@@ -16,6 +16,8 @@ pub struct Config {
     pub listener: Option<Text>,
     /// The voters, unless the log names them. Their addresses also apply after a relocation.
     pub voters: Vec<Voter>,
+    /// An operator has declared the cluster new, so a majority of empty voters founds it. Otherwise all must be empty.
+    pub is_formatted: bool,
     /// This node is an observer that is registered at other addresses than it has now.
     pub has_moved: bool,
     /// The servers to ask for the leader if no voters are known.
@@ -48,6 +50,7 @@ impl Config {
             endpoint,
             listener: None,
             voters: Vec::new(),
+            is_formatted: false,
             has_moved: false,
             bootstrap: Vec::new(),
             election_timeout_ms: 1000,

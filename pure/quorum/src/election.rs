@@ -35,7 +35,8 @@
 //! - A voter that has returned to a VM snapshot counts only if no voter is absent (`older_copy`). That is not always
 //!   recognized, so a node that has just started also gives way, up to three times, to any voter that rejects its
 //!   pre-vote.
-//! - A node with an empty log becomes a candidate only if no reachable voter objects.
+//! - A node with an empty log becomes a candidate only with the pre-vote of every voter, which shows that all are
+//!   empty. If it was formatted for a new cluster, it is enough that no reachable voter objects.
 //!
 //! # Kafka's voters
 //!
@@ -210,6 +211,11 @@ impl<D: Disk> Quorum<D> {
         let (voters, majority) = (self.storage.voters().len(), self.storage.voters().majority());
         let Some(node) = sent.node else { return };
         let founds = self.founds_cluster(pre_vote);
+        if founds && vote.granted && vote.error.is_ok() {
+            self.empty_voters.insert(node);
+        } else {
+            self.empty_voters.remove(&node);
+        }
         let may_defer = pre_vote && !founds && self.deferrals_left > 0;
         if may_defer && !vote.granted && vote.error.is_ok() && self.ballot_of(true).is_some() {
             return self.defer(now);
@@ -222,9 +228,9 @@ impl<D: Disk> Quorum<D> {
             ballot.rejected.insert(node);
             ballot.abstained.extend((vote.error == ErrorCode::INVALID_VOTER_KEY).then_some(node));
         }
-        let has_won = self.has_won();
+        let (has_won, is_formatted) = (self.has_won(), self.config.is_formatted);
         let Some(ballot) = self.ballot_of(pre_vote) else { return };
-        let won = has_won && (!founds || ballot.is_unopposed(voters));
+        let won = has_won && (!founds || ballot.may_found(voters, is_formatted));
         if won && may_defer && ballot.granted.len() + ballot.rejected.len() + ballot.unreachable.len() < voters {
             ballot.deadline = ballot.deadline.min(now.at.plus_ms(OBJECTION_MS));
             return;
@@ -276,10 +282,18 @@ impl<D: Disk> Quorum<D> {
         self.on_voted(now, sent, &VoteResponse { error, leader, granted });
     }
 
-    /// A node with an empty log needs more than a majority: no reachable voter may reject it. Otherwise voters whose disks were
+    /// A node with an empty log needs more than a majority (`Ballot::may_found`). Otherwise voters whose disks were
     /// replaced would start an empty cluster beside the survivor that holds the metadata.
     fn founds_cluster(&self, pre_vote: bool) -> bool {
         pre_vote && self.storage.end() == Offset::ZERO
+    }
+
+    /// The voters that keep this node from founding a cluster, because they are not known to be empty too.
+    #[must_use]
+    pub fn unconfirmed_voters(&self) -> Vec<NodeId> {
+        let is_waiting = self.founds_cluster(true) && self.may_be_candidate() && !self.config.is_formatted;
+        let others = self.other_voters().map(|voter| voter.id);
+        others.filter(|id| is_waiting && !self.empty_voters.contains(id)).collect()
     }
 
     /// A majority is no longer possible, so the node retries with exponential backoff.
@@ -301,7 +315,8 @@ impl<D: Disk> Quorum<D> {
         let retry_at = now.at.plus_ms(self.config.retry_backoff_ms);
         let Some(node) = sent.node.filter(|_| sent.epoch == self.epoch) else { return };
         let (voters, majority) = (self.storage.voters().len(), self.storage.voters().majority());
-        let (founds, has_won) = (self.founds_cluster(pre_vote), self.has_won());
+        let (founds, has_won, is_formatted) = (self.founds_cluster(pre_vote), self.has_won(), self.config.is_formatted);
+        self.empty_voters.remove(&node);
         if let Some(ballot) = self.ballot_of(pre_vote)
             && !ballot.granted.contains(&node)
             && !ballot.rejected.contains(&node)
@@ -309,7 +324,7 @@ impl<D: Disk> Quorum<D> {
             ballot.due.insert(node, retry_at);
             if ballot.unreachable.insert(node) && ballot.is_lost(voters, majority) {
                 self.lost(now);
-            } else if founds && has_won && ballot.is_unopposed(voters) {
+            } else if founds && has_won && ballot.may_found(voters, is_formatted) {
                 self.start_election(now);
             }
         }

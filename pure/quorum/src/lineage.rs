@@ -1,7 +1,7 @@
 //! Checks that the leader's log continues this node's own.
 //!
 //! Raft compares logs by offset and epoch. That is not enough when a majority of the voters has started a new cluster on empty
-//! disks under the same id: it reuses both. The survivor holds the only real metadata and must stop instead of following.
+//! disks that were formatted with the same id: it reuses both. The survivor holds the only real metadata and must stop instead of following.
 
 use crate::message::{Fetch, FetchResponse};
 use crate::quorum::Quorum;

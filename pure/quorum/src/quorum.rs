@@ -13,7 +13,7 @@ use crate::state_file::{self, ElectionState};
 use crate::storage::{Storage, StorageError};
 use crate::voters::Voter;
 use log::{Disk, JobDone, Trust};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use types::{ErrorCode, Instant, LeaderEpoch, NodeId, Now, Offset, Rng};
 
 /// The purpose of an outgoing request.
@@ -92,6 +92,8 @@ pub struct Quorum<D: Disk = log::DynDisk> {
     pub(crate) resigned_epoch: LeaderEpoch,
     /// A pre-vote of the current election was granted without a comparison of logs.
     pub(crate) has_unchecked_pre_vote: bool,
+    /// The voters whose last response granted a pre-vote to this node's empty log.
+    pub(crate) empty_voters: BTreeSet<NodeId>,
     /// Selects the next address to probe for the leader.
     pub(crate) probes: usize,
     pub(crate) relocation: Relocation,
@@ -183,6 +185,7 @@ impl<D: Disk> Quorum<D> {
             unreached_leader: None,
             resigned_epoch: LeaderEpoch::NONE,
             has_unchecked_pre_vote: false,
+            empty_voters: BTreeSet::new(),
             probes: 0,
             announced: (None, LeaderEpoch::NONE),
             appended_records: 0,

@@ -117,9 +117,10 @@ pub(crate) struct Change {
 pub(crate) type Respond = fn(ChangeResponse) -> Response;
 
 impl Ballot {
-    /// Whether every voter has granted it or is unreachable.
-    pub fn is_unopposed(&self, voters: usize) -> bool {
-        self.granted.len() + self.unreachable.len() >= voters
+    /// Whether a pre-vote for an empty log shows that no voter holds a cluster. An unreachable one may, unless an operator
+    /// has declared the cluster new.
+    pub fn may_found(&self, voters: usize, is_formatted: bool) -> bool {
+        self.granted.len() + if is_formatted { self.unreachable.len() } else { 0 } >= voters
     }
 
     /// Whether too few voters remain for a majority. After any rejection, unreachable voters count as rejections:

@@ -266,6 +266,7 @@ impl Program for BrokerProgram {
             has_control_shard: !seed.is_multiple_of(4),
             seed,
             voters: self.voters.clone(),
+            is_formatted: true,
             join_cluster_id: self.in_zookeeper.map(|_| Text::from_static("simulated-cluster-0000")),
             in_zookeeper: self.in_zookeeper,
             ..in_memory::standalone(disks, self.settings.clone(), listeners, now)

@@ -1,10 +1,10 @@
 //! Decides which cluster a starting node belongs to, and how a new node joins the quorum.
 
 use crate::boot::{BootError, Start, stored_image};
+use crate::founding::{backed_up_cluster_id, derived_cluster_id, is_founded_by};
 use crate::log_dir::{Joining, MetaProperties, Owner, Scan};
 use log::DynDisk;
 use remote::{Bucket, rehearsal};
-use std::hash::Hasher;
 use types::{NodeId, Rng, Text, Uuid};
 
 pub(super) struct Identity {
@@ -36,7 +36,7 @@ pub(super) fn identity(
         start.join_cluster_id.iter().try_for_each(|id| check("the cluster to join", id))?;
         let cluster_id = match start.join_cluster_id.as_ref().or(configured) {
             Some(joined) => joined.clone(),
-            None => derived_cluster_id(&start.voters).unwrap_or_else(|| Uuid::random(rng).to_string().into()),
+            None => unnamed_cluster_id(start, bucket, rng)?,
         };
         let (must_catch_up, joining) = joining(start, is_backed_up(start, bucket, &cluster_id));
         return Ok(Identity { owner: Owner { node_id, cluster_id, in_zookeeper }, must_catch_up, joining });
@@ -69,14 +69,21 @@ pub(super) fn identity(
     Ok(Identity { owner: Owner { node_id, cluster_id, in_zookeeper }, must_catch_up: false, joining: Joining::Settled })
 }
 
+/// The id of a new node that was given none. The server always gives one to several voters, unless the bucket has it.
+fn unnamed_cluster_id(start: &Start, bucket: Option<&dyn Bucket>, rng: &mut Rng) -> Result<Text, BootError> {
+    let Some(derived) = derived_cluster_id(&start.voters) else { return Ok(Uuid::random(rng).to_string().into()) };
+    let Some(bucket) = bucket.filter(|_| !start.is_formatted) else { return Ok(derived) };
+    Ok(backed_up_cluster_id(&start.voters, bucket).map_err(BootError)?.unwrap_or(derived))
+}
+
 /// Whether a new node must catch up with an existing quorum, and whether it should become a voter there.
 fn joining(start: &Start, is_backed_up: bool) -> (bool, Joining) {
     if start.in_zookeeper.is_some() || start.join_cluster_id.is_none() && !is_backed_up {
         return (false, Joining::Settled);
     }
     // The first voters of a new cluster also learn its id from each other.
-    let must_catch_up =
-        is_backed_up || !start.join.is_empty() || start.join_cluster_id != derived_cluster_id(&start.voters);
+    let is_own = start.join_cluster_id.as_ref().is_some_and(|id| is_founded_by(id, &start.voters));
+    let must_catch_up = is_backed_up || !start.join.is_empty() || !is_own;
     // After a restore, the setting still says which nodes vote, although `start.voters` omits its outdated addresses.
     let entries = start.settings.get(setting!("controller.quorum.voters")).iter();
     let configured = entries.filter_map(|entry| entry.split_once('@')?.0.trim().parse().ok().map(NodeId));
@@ -91,17 +98,4 @@ fn joining(start: &Start, is_backed_up: bool) -> (bool, Joining) {
 /// list the bucket.
 fn is_backed_up(start: &Start, bucket: Option<&dyn Bucket>, cluster_id: &str) -> bool {
     start.voters.len() > 1 && bucket.is_some_and(|bucket| remote::cluster::require_backup(bucket, cluster_id).is_ok())
-}
-
-/// A new cluster's id. Its initial voters start with empty directories and must agree on it without communicating, so
-/// it is derived from their ids and addresses.
-fn derived_cluster_id(voters: &[(NodeId, Text, u16)]) -> Option<Text> {
-    if voters.len() < 2 {
-        return None;
-    }
-    let mut sorted: Vec<String> = voters.iter().map(|(id, host, port)| format!("{id}@{host}:{port}")).collect();
-    sorted.sort();
-    let mut hasher = types::FixedHasher::default();
-    hasher.write(sorted.join(",").as_bytes());
-    Some(Uuid::random(&mut Rng::new(hasher.finish())).to_string().into())
 }

@@ -55,6 +55,8 @@ pub struct Start<D: Disk = DynDisk> {
     pub peer: Option<Listener>,
     /// The id, host and port of each initial voter, including this node. Empty if it is the only one.
     pub voters: Vec<(NodeId, Text, u16)>,
+    /// An operator has declared the cluster new, so a majority of empty voters founds it. Otherwise all must be empty.
+    pub is_formatted: bool,
     /// The addresses of nodes in the cluster to join.
     pub join: Vec<(Text, u16)>,
     /// The id of the cluster to join. Required if the directories are new (see `cluster_id_request`).
@@ -247,6 +249,7 @@ fn quorum_config(start: &Start, node: &Node) -> quorum::Config {
         endpoint: quorum::Endpoint { host: host.clone(), port: *port },
     };
     config.listener = controller_listener(&start.settings);
+    config.is_formatted = start.is_formatted;
     // A rehearsal's voters are always in its log, and the configured ones may be its source's.
     if remote::rehearsal::source(&node.cluster_id).is_none() {
         config.voters = start.voters.iter().map(voter).collect();

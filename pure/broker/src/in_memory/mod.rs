@@ -31,6 +31,7 @@ pub fn standalone(
         listeners,
         peer: None,
         voters: Vec::new(),
+        is_formatted: false,
         join: Vec::new(),
         join_cluster_id: None,
         loggers: Arc::default(),

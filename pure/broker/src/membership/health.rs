@@ -60,8 +60,13 @@ impl Membership {
             let has_acls =
                 context.settings.get(setting!("authorizer.class.name")).is_some_and(|class| !class.is_empty());
             let hint = if has_acls { ", and the nodes' principal must be in super.users" } else { "" };
+            let unconfirmed = self.quorum().map(|quorum| quorum.unconfirmed_voters()).unwrap_or_default();
             let remedy = match in_zookeeper {
                 true => "check that ZooKeeper is reachable at zookeeper.connect".to_owned(),
+                false if !unconfirmed.is_empty() => {
+                    let hint = if has_acls { ". The nodes' principal must be in super.users" } else { "" };
+                    format!("{}{hint}", crate::founding::waiting_text(&unconfirmed))
+                }
                 false => {
                     format!("a majority of the quorum's voters must be running and able to reach each other{hint}")
                 }

@@ -66,6 +66,7 @@ pub(super) fn erase_start<D: Disk>(start: Start<D>) -> Start {
         listeners: start.listeners,
         peer: start.peer,
         voters: start.voters,
+        is_formatted: start.is_formatted,
         join: start.join,
         join_cluster_id: start.join_cluster_id,
         loggers: start.loggers,

@@ -94,6 +94,7 @@ impl Serve {
             return write_out(server::describe_startup(&config).map_err(CliError::failed)?.join("\n") + "\n");
         }
         config.signals = true;
+        config.on_waiting = super::systemd::report_waiting;
         server::diagnostics::set_version(crate::VERSION);
         logging::start(&self.node.log_level, self.node.log_format.unwrap_or(config.log_format))
             .map_err(CliError::failed)?;

@@ -37,6 +37,13 @@ pub fn report_startup(server: &Server) -> impl FnOnce() + use<> {
     }
 }
 
+/// Ends the startup of an empty node that waits for the other voters, for the same reason.
+pub fn report_waiting() {
+    if let Some(socket) = std::env::var_os(SOCKET) {
+        notify(&socket, "READY=1\nSTATUS=not ready: waiting for all voters of a new cluster");
+    }
+}
+
 fn notify(socket: &OsStr, message: &str) {
     let sent = address(socket).and_then(|address| UnixDatagram::unbound()?.send_to_addr(message.as_bytes(), &address));
     if let Err(error) = sent {

@@ -3,6 +3,7 @@
 //!
 //! `format` writes `.vltava_bootstrap.properties`, with mode 0600, to each log directory. Until the node's first start,
 //! Apache Kafka cannot use the directory, and `format` without `--ignore-formatted` replaces the earlier choice.
+//! Without `--ignore-formatted`, it also declares the cluster new, so that a majority of the voters can found it.
 //! `format` and `info` need only the node's id, roles, listeners, quorum and directories. Any other problem, such as a
 //! key store that does not exist yet, is a warning.
 //!
@@ -14,7 +15,9 @@
 //! users. It starts at Vltava's feature levels, whatever `--release-version` was.
 
 use super::releases::{self, LATEST, METADATA_VERSION, default_levels, feature_level, metadata_version, release_level};
-use server::config::{BOOTSTRAP_FILE, Config, Options, StorageConfig, hash_scram_users, stands_for_variables};
+use server::config::{
+    BOOTSTRAP_FILE, Config, FORMATTED, Options, StorageConfig, hash_scram_users, stands_for_variables,
+};
 use server::setting;
 use server::{MetaProperties, read_meta_properties};
 use std::collections::{BTreeMap, BTreeSet};
@@ -177,7 +180,11 @@ fn format(given: &Arguments, config: &StorageConfig) -> Result<(), CliError> {
             true => "dynamic metadata",
         };
         let (path, release) = (directory.display(), metadata_version(levels[METADATA_VERSION]));
-        store(directory, &settings).map_err(|error| CliError::failed(format!("cannot format {path}: {error}")))?;
+        // Scripts pass this option to format before every start, which says nothing about the cluster.
+        let declare_new =
+            || if given.has("ignore-formatted") { Ok(()) } else { fs::write(directory.join(FORMATTED), "") };
+        let stored = store(directory, &settings).and_then(|()| declare_new());
+        stored.map_err(|error| CliError::failed(format!("cannot format {path}: {error}")))?;
         say(format!("Formatting {kind} directory {path} with {METADATA_VERSION} {release}."))?;
     }
     Ok(())

@@ -322,12 +322,17 @@ fn nodes_apply_together_and_are_ready_only_afterwards() {
     let (mut nodes, peers) = ([(); 3].map(|()| Node::new()), [(); 3].map(|()| free_address()));
     let environments = [0, 1, 2].map(|id: usize| {
         write_example(&nodes[id]);
-        nodes[id].run("sed -i 's/factor: 1/factor: 3/; s/- format/- id: 7\\n        version: 1\\n        format/' cluster.yaml");
+        nodes[id].run(
+            "sed -i 's/factor: 1/factor: 3/; s/- format/- id: 7\\n        version: 1\\n        format/' cluster.yaml",
+        );
         nodes[id].write("server.properties", &[BASE, OPEN[1], OPEN[2]].concat());
         format!(
             "env PASSWORD_ALICE=secret VLTAVA_APPLY=cluster.yaml VLTAVA_NODE_ID={id} VLTAVA_HTTP_LISTEN={} \
-             VLTAVA_LISTENERS=PLAINTEXT://ADDRESS,CONTROLLER://{} VLTAVA_CONTROLLER_QUORUM_VOTERS=0@{},1@{},2@{} vltava",
-            free_address(), peers[id], peers[0], peers[1], peers[2]
+             VLTAVA_LISTENERS=PLAINTEXT://ADDRESS,CONTROLLER://{} VLTAVA_CONTROLLER_QUORUM_VOTERS=0@{},1@{} vltava",
+            free_address(),
+            peers[id],
+            peers[0],
+            peers[1]
         )
     });
     let [serve, health] =

@@ -37,6 +37,12 @@ fn platform_default(environment: &[(String, String)]) -> Option<PathBuf> {
     platform::data_dir(variable(environment, "XDG_DATA_HOME"), variable(environment, "HOME"))
 }
 
+/// The place for what the node must remember outside its data directories.
+pub fn state_dir(environment: &[(String, String)]) -> Option<PathBuf> {
+    let of_user = || Some(variable(environment, "HOME")?.join(".local/state"));
+    Some(variable(environment, "XDG_STATE_HOME").map(Path::to_owned).or_else(of_user)?.join("vltava"))
+}
+
 fn variable<'a>(environment: &'a [(String, String)], name: &str) -> Option<&'a Path> {
     let found = environment.iter().find(|(variable, _)| variable == name);
     found.map(|(_, value)| Path::new(value)).filter(|path| path.is_absolute())

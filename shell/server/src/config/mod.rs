@@ -26,6 +26,7 @@ mod zookeeper;
 pub use address::Address;
 pub(crate) use bootstrap::has_metadata;
 pub use bootstrap::{BOOTSTRAP_FILE, hash_scram_users};
+pub use broker::founding::FORMATTED;
 pub use console::{Console, ConsoleListener};
 pub use dynamic::{DynamicSecurity, DynamicSecurity as Doors, limits};
 pub use enforcement::has_authorizer;
@@ -114,6 +115,10 @@ pub struct Config {
     pub signals: bool,
     /// Whether startup waits for ZooKeeper to listen.
     pub awaits_zookeeper: bool,
+    /// Called while an empty node keeps waiting for the other voters, before `Server::start` returns.
+    pub on_waiting: fn(),
+    /// Where the node remembers which file systems have held its data.
+    pub state_dir: Option<PathBuf>,
     pub startup_task: crate::StartupTask,
     pub log_format: Format,
     /// Warnings about settings that are ignored or probably mistaken.
@@ -269,6 +274,8 @@ impl Config {
             shards: u16::try_from(settings.get(setting!("vltava.shards"))).ok().filter(|shards| *shards > 0),
             signals: false,
             awaits_zookeeper: false,
+            on_waiting: || {},
+            state_dir: directories::state_dir(environment),
             startup_task: crate::StartupTask::default(),
             log_format: log_format(&settings).map_err(|problem| vec![problem])?,
             notes,
@@ -289,6 +296,10 @@ impl Config {
             self.notes.push(warning.text.clone());
             self.warnings.push(warning);
         }
+    }
+
+    pub(crate) fn initial_voters(&self) -> Vec<(broker::types::NodeId, broker::types::Text, u16)> {
+        self.voters.iter().map(|(id, at)| (broker::types::NodeId(*id), at.host.as_str().into(), at.port)).collect()
     }
 
     /// Also removes the warning about the former list.

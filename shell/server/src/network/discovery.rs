@@ -319,14 +319,28 @@ fn in_parallel<T: Send + 'static>(
     std::iter::from_fn(|| results.recv_timeout(end.saturating_duration_since(Instant::now())).ok()).flatten().collect()
 }
 
+/// One attempt, with this client id.
+pub fn cluster_id_for(client_id: &str, node: &Address, security: &[(String, Secret)]) -> Result<Text, String> {
+    connect(node)?;
+    with_named_client(client_id, node, security, async |client, _| client.cluster_id().await)
+}
+
 fn with_client<T>(
     node: &Address,
     security: &[(String, Secret)],
     request: impl AsyncFnOnce(&Client, NodeVersions) -> Result<T, vltava_client::Error>,
 ) -> Result<T, String> {
+    with_named_client("vltava-join", node, security, request)
+}
+
+fn with_named_client<T>(
+    client_id: &str,
+    node: &Address,
+    security: &[(String, Secret)],
+    request: impl AsyncFnOnce(&Client, NodeVersions) -> Result<T, vltava_client::Error>,
+) -> Result<T, String> {
     let address = node.to_string();
-    let own =
-        [("bootstrap.servers", address.as_str()), ("client.id", "vltava-join"), ("default.api.timeout.ms", "5000")];
+    let own = [("bootstrap.servers", address.as_str()), ("client.id", client_id), ("default.api.timeout.ms", "5000")];
     let options = security.iter().map(|(name, value)| (name.as_str(), value.0.as_str())).chain(own);
     let config = AdminConfig::from_map(options).map_err(|error| error.to_string())?;
     executor::block_on(async {

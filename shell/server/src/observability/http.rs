@@ -105,6 +105,28 @@ pub async fn serve(at: Endpoint, sources: Arc<Sources>) {
     }
 }
 
+/// Serves the probes of a node that waits before its start, for the reason in `issue`. `task` is its pending startup task.
+pub async fn serve_waiting(
+    at: Endpoint,
+    node: NodeId,
+    issue: tokio::sync::watch::Receiver<HealthIssue>,
+    task: Option<HealthIssue>,
+) {
+    let not_ready = get(move || {
+        let page =
+            format!("alive, and not ready:\n{}", lines([issue.borrow().clone()].into_iter().chain(task.clone())));
+        std::future::ready(([(NODE_ID_HEADER, node.to_string())], (StatusCode::SERVICE_UNAVAILABLE, page)))
+    });
+    let router = Router::new()
+        .route("/health", not_ready.clone())
+        .route("/health/live", get(|| async { "alive\n" }))
+        .route("/health/can-stop", not_ready)
+        .layer(from_fn_with_state(at.password, guard));
+    if let Err(error) = extension::serve(at.listener, at.tls, None, router).await {
+        tracing::error!("the HTTP server for /health failed: {error}");
+    }
+}
+
 /// Rejects requests without the configured password.
 async fn guard(State(password): State<Option<Secret>>, request: Request, next: Next) -> Response {
     let given = request.headers().get(header::AUTHORIZATION).and_then(|given| given.to_str().ok());

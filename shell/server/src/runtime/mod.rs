@@ -14,3 +14,8 @@ mod shard_thread;
 pub(crate) mod startup;
 mod thread_load;
 mod ticker;
+
+/// Differs in every process and call.
+pub(crate) fn random_seed() -> u64 {
+    std::hash::BuildHasher::hash_one(&std::hash::RandomState::new(), std::time::Instant::now())
+}

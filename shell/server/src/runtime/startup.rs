@@ -4,6 +4,7 @@
 use crate::config::{Address, Config, Listener};
 use crate::network::discovery;
 use crate::network::former_cluster;
+use crate::network::founding;
 use crate::network::listener;
 use crate::network::memory::NetworkMemory;
 use crate::observability::logging;
@@ -16,18 +17,17 @@ use crate::runtime::clock::Clock;
 use crate::runtime::restored::Restored;
 use crate::security::downgrade::{DowngradeGuard, last_metadata, unenforced_acls};
 use crate::storage::disk::{DirectoryLock, LOCK, LocalDisk, Root, Unclaimed};
-use crate::storage::write_back;
+use crate::storage::{mounts, write_back};
 use crate::zookeeper::metadata_store;
+use broker::founding::{FORMATTED, backed_up_cluster_id};
 use broker::log::Disk;
-use broker::remote::rehearsal;
+use broker::remote::{Bucket, rehearsal};
 use broker::types::{NodeId, Now, SecurityProtocol, Text};
 use broker::{LogFields, Shard};
-use std::hash::{BuildHasher, RandomState};
 use std::io::ErrorKind;
 use std::net::{SocketAddr, TcpListener};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::time::Instant;
 
 /// The memory budget that each shard beyond two needs by default.
 const SHARD_BYTES_MIN: usize = 128 << 20;
@@ -51,6 +51,7 @@ pub(super) fn prepare(config: &mut Config) -> Result<Prepared, String> {
     descriptors::raise_limit();
     let budget = budget::create(&config.settings)?;
     let location = Location::of(&config.settings)?;
+    mounts::refuse_unmounted(config)?;
     let mut restored = Restored::find(config)?;
     if let Some(restored) = &restored {
         restored.supersede(config);
@@ -90,7 +91,10 @@ pub(super) fn prepare(config: &mut Config) -> Result<Prepared, String> {
     let clock = Clock::start();
     let shards = config.shards.unwrap_or_else(|| default_shards(platform::cores(), budget.bytes()));
     let (mut join, join_cluster_id) = find_cluster(config, &listeners, broker::is_new(&disks), zookeeper_id)?;
-    let join_cluster_id = join_cluster_id.or(running_id);
+    let mut join_cluster_id = join_cluster_id.or(running_id);
+    if join_cluster_id.is_none() && broker::is_new(&disks) && must_agree_on_id(config, bucket.as_deref())? {
+        join_cluster_id = Some(founding::cluster_id(config, &listeners)?);
+    }
     if restored.is_none()
         && broker::is_new(&disks)
         && let Some(id) = join_cluster_id.as_ref().filter(|id| rehearsal::source(id).is_some())
@@ -109,6 +113,7 @@ pub(super) fn prepare(config: &mut Config) -> Result<Prepared, String> {
         has_control_shard: has_control_shard(config),
         listeners: config.bound(&addresses),
         peer: config.peer.as_ref().zip(peer).map(|(listener, address)| listener.bound(address)),
+        is_formatted: take_format_marker(&present)? && broker::is_new(&disks),
         join_cluster_id,
         loggers: logging::loggers(),
         security: broker::Security {
@@ -122,6 +127,7 @@ pub(super) fn prepare(config: &mut Config) -> Result<Prepared, String> {
     let storage = bucket.clone().map(|bucket| broker::remote::Storage::new(bucket, layout));
     let mut booted =
         broker::boot_with_budget(start, storage, Arc::clone(&budget)).map_err(|error| error.to_string())?;
+    mounts::remember(config);
     booted.shards[0].set_configuration_warnings(config.warnings.clone());
     let exposed =
         config.listeners.iter().zip(&addresses).filter_map(|(listener, at)| unauthenticated_warning(listener, *at));
@@ -170,11 +176,12 @@ pub(crate) fn start_parameters<D: Disk>(
         settings: config.settings.clone(),
         shards: 1,
         has_control_shard: false,
-        seed: RandomState::new().hash_one(Instant::now()),
+        seed: super::random_seed(),
         now,
         listeners: Vec::new(),
         peer: None,
-        voters: config.voters.iter().map(|(id, at)| (NodeId(*id), at.host.as_str().into(), at.port)).collect(),
+        voters: config.initial_voters(),
+        is_formatted: false,
         join: join.iter().map(|at| (at.host.as_str().into(), at.port)).collect(),
         join_cluster_id: None,
         loggers: Default::default(),
@@ -224,10 +231,10 @@ fn find_cluster(
     let may_create_cluster = config.voters.len() > 1 && !config.must_join && is_new;
     let sockets: Vec<SocketAddr> = listeners.iter().filter_map(|listener| listener.local_addr().ok()).collect();
     let mut join = if may_create_cluster { Vec::new() } else { discovery::others(&config.join, &sockets) };
-    if is_new && join.is_empty() && former_cluster::may_exist(config) {
+    if is_new && join.is_empty() && former_cluster::may_exist(config, mounts::has_held_data(config)) {
         join.extend(former_cluster::find(config, listeners)?);
     }
-    // Several voters derive the id from their addresses unless one of them is running. A single voter has generated it.
+    // Several voters agree on the id later, unless one of them is running. A single voter has generated it.
     let nodes = match config.voters.as_slice() {
         [(id, address)] if *id != config.settings.node_id().0 => vec![address.clone()],
         _ => join.clone(),
@@ -237,6 +244,25 @@ fn find_cluster(
         id => id,
     };
     Ok((join, cluster_id))
+}
+
+/// Whether a new node has several voters, and neither its settings nor the bucket name their cluster.
+fn must_agree_on_id(config: &Config, bucket: Option<&ObjectBucket>) -> Result<bool, String> {
+    if config.voters.len() < 2 || config.settings.get(setting!("vltava.cluster.id")).is_some_and(|id| !id.is_empty()) {
+        return Ok(false);
+    }
+    let Some(bucket) = bucket else { return Ok(true) };
+    let retrying = bucket.with_retries();
+    Ok(backed_up_cluster_id(&config.initial_voters(), retrying.as_deref().unwrap_or(bucket))?.is_none())
+}
+
+/// Whether `kafka-storage format` has declared the cluster new. That holds for one start: `rm DIR/*` keeps hidden files.
+fn take_format_marker(disks: &[LocalDisk]) -> Result<bool, String> {
+    let marked = Vec::from_iter(disks.iter().filter(|disk| disk.exists(FORMATTED)));
+    for disk in &marked {
+        disk.remove(FORMATTED).and_then(|()| disk.sync_folder("")).map_err(|error| error.message)?;
+    }
+    Ok(!marked.is_empty())
 }
 
 fn bind(Listener { address, .. }: &Listener, flag: &str, config: &Config) -> Result<TcpListener, String> {

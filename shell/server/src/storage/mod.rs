@@ -3,4 +3,5 @@
 pub mod disk;
 pub(crate) mod disk_latency;
 pub(crate) mod file;
+pub(crate) mod mounts;
 pub(crate) mod write_back;

@@ -153,13 +153,14 @@ impl Chaos {
     }
 }
 
-/// Nodes with an empty disk trust their configuration. If most configured voters do, they bootstrap another cluster,
-/// which nobody could detect.
+/// Nodes with an empty disk trust their configuration. If all configured voters do, or most that were formatted, they
+/// bootstrap another cluster, which nobody could detect.
 fn may_forget(world: &World, id: NodeId) -> bool {
     let first = &world.setting.first_voters;
     let forgot =
         |other: &&NodeId| **other == id || world.nodes[other].wiped || world.nodes[other].original_disk.is_some();
-    first.len() == 1 || first.iter().filter(forgot).count() <= (first.len() - 1) / 2
+    let forgotten_max = if world.setting.is_formatted { (first.len() - 1) / 2 } else { first.len() - 1 };
+    first.len() == 1 || first.iter().filter(forgot).count() <= forgotten_max
 }
 
 /// Replaces a node's disk, or puts the original back. Meanwhile it is another replica.

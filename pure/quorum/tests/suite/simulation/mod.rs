@@ -27,6 +27,16 @@ fn nothing_committed_is_lost() {
     run_seeds(World::new);
 }
 
+/// Faults also interrupt the founding, and all initial voters but one may lose their disks.
+#[test]
+fn nothing_committed_is_lost_without_formatting() {
+    run_seeds(|seed| {
+        let mut world = World::new(seed);
+        world.setting.is_formatted = false;
+        world
+    });
+}
+
 #[test]
 fn nothing_committed_is_lost_beside_kafka() {
     run_seeds(|seed| {

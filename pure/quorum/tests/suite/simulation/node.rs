@@ -37,6 +37,7 @@ pub struct Setting {
     pub first_voters: Vec<NodeId>,
     /// The bootstrap servers.
     pub all: Vec<NodeId>,
+    pub is_formatted: bool,
     pub fetch_bytes_max: u32,
     pub segment_bytes: u32,
     pub snapshot_every: i64,
@@ -77,6 +78,7 @@ impl Node {
                 first.map(|id| Voter { id: *id, directory: Uuid::ZERO, endpoint: endpoint(*id, 0) }).collect();
         }
         config.bootstrap = setting.all.iter().map(|id| endpoint(*id, 0)).collect();
+        config.is_formatted = setting.is_formatted;
         config.fetch_bytes_max = setting.fetch_bytes_max;
         config.segment_bytes = setting.segment_bytes;
         self.run += 1;

@@ -95,6 +95,7 @@ impl World {
         let setting = Setting {
             first_voters: ids[..usize::try_from(voters).expect("small")].to_vec(),
             all: ids.clone(),
+            is_formatted: true,
             fetch_bytes_max: if rng.one_in(2) { 1 << 20 } else { 300 },
             segment_bytes: if rng.one_in(2) { 1 << 20 } else { 3000 },
             snapshot_every: 10 + i64::try_from(rng.below(200)).expect("small"),

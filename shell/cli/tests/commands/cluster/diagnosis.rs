@@ -84,14 +84,15 @@ fn the_health_page_is_found_through_any_listener_and_never_taken_from_another_no
 
 #[test]
 fn a_node_that_starts_alone_waits_for_the_quorum_and_does_not_hang() {
-    let world = World::of_files(&[&node(0, "broker,controller", VOTERS, "")]);
+    let world = World::of_files(&[&node(0, "broker,controller", VOTERS, "vltava.cluster.id=given\n")]);
     let report = only_problem(&world, "reaches no majority of the metadata quorum");
     assert!(report.matches("- voter at ").count() == 2 && !report.contains("hang"), "{report}");
 }
 
 #[test]
 fn a_node_that_starts_alone_does_not_seem_to_hang_for_a_scram_user() {
-    let scram = "sasl.enabled.mechanisms=SCRAM-SHA-256\nlisteners=SASL_PLAINTEXT://127.0.0.1:PORT0,PLAINTEXT://127.0.0.1:PORT3\n";
+    let scram = "vltava.cluster.id=given\nsasl.enabled.mechanisms=SCRAM-SHA-256\n\
+        listeners=SASL_PLAINTEXT://127.0.0.1:PORT0,PLAINTEXT://127.0.0.1:PORT3\n";
     let world = World::of_files(&[&node(0, "broker,controller", &VOTERS.replace("PORT0", "PORT3"), scram)]);
     let user =
         "-X security.protocol=SASL_PLAINTEXT -X sasl.mechanism=SCRAM-SHA-256 -X sasl.username=a -X sasl.password=b";

@@ -5,6 +5,7 @@
 #![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 mod first_node;
+mod founding;
 mod packaged_defaults;
 mod racks;
 mod restored;
@@ -233,8 +234,10 @@ fn a_lost_majority_is_recovered_from_the_survivor() {
 #[test]
 fn a_node_without_a_quorum_is_not_ready() {
     let mut cluster = Cluster::new();
+    cluster.start_all();
+    (1..=3).for_each(|node| cluster.kill(node));
     cluster.start(1, &cluster.voters());
-    cluster.until(|| cluster.log(1).contains("no active controller: a majority"));
+    cluster.until(|| cluster.log(1).contains("no active controller: ") && cluster.log(1).contains("a majority"));
     assert!(!cluster.log(1).contains("is ready"));
     cluster.start(2, &cluster.voters());
     cluster.until(|| cluster.log(1).contains("vltava is ready"));
@@ -337,7 +340,7 @@ fn a_node_refuses_to_start_beside_an_old_release() {
 #[test]
 fn a_voter_refuses_to_run_beside_an_outdated_kafka() {
     let mut cluster = Cluster::new();
-    cluster.start(1, &cluster.voters());
+    cluster.start(1, &format!("{} --set vltava.cluster.id=given", cluster.voters()));
     cluster.until(|| cluster.health(1).contains("no_controller"));
     imitate_kafka(&cluster.address(3));
     cluster.await_refusal(1, "runs Apache Kafka 3.8 or older");
