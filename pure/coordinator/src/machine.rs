@@ -5,7 +5,7 @@
 //! 1. On becoming the partition's leader: `replay` for each record in the log, then `loaded`.
 //! 2. `decide` for each request, and `tick` when `next_wake` is due. The broker appends the decision's records, in one
 //!    batch if they fit or belong to a transaction. It then calls `replay` for each, or `failed` with only the
-//!    records that were not appended. No other decision may come in between.
+//!    records that were not appended. No other decision may come in between. The records of `follow_up` are next.
 //! 3. `now_replies` and `wishes` are sent immediately. `replies` are sent once everything appended so far is committed,
 //!    followed by `go_on` for each entry of `next`. If the commit fails, the partition is unloaded and `refused`
 //!    converts the replies to errors.
@@ -70,6 +70,12 @@ pub trait Machine: Sized {
     fn decide(&mut self, now: Now, token: Token, command: Self::Command) -> Decision<Self>;
 
     fn tick(&mut self, now: Now) -> Decision<Self>;
+
+    /// The records that the replayed ones call for, if any. The replies of the last decision wait for them too. It has none
+    /// of its own.
+    fn follow_up(&mut self, _now: Now) -> Option<Decision<Self>> {
+        None
+    }
 
     /// Runs a continuation, once the decision that returned it is committed.
     fn go_on(&mut self, now: Now, next: Self::Next) -> Decision<Self>;

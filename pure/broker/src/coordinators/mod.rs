@@ -97,8 +97,9 @@ impl Coordinators {
         }
     }
 
-    /// Loads the coordinators for which there is memory again.
+    /// Frees memory if it is short, and loads the coordinators for which there is memory again.
     pub fn review_memory(&mut self, context: &mut Context, replicas: &mut Replicas) {
+        self.groups.review_memory(context, replicas);
         let unloaded = [
             self.groups.host.review_memory(context),
             self.transactions.host.review_memory(context),

@@ -195,6 +195,7 @@ impl EffectiveSettings {
             offset_metadata_bytes_max: usize::try_from(self.unsigned(setting!("offset.metadata.max.bytes")))
                 .unwrap_or(usize::MAX),
             offsets_retention_ms: self.get(setting!("offsets.retention.minutes")).saturating_mul(60_000),
+            keeps_overdue_offsets: !self.values.has(setting!("offsets.retention.minutes")),
             offsets_retention_check_interval_ms: self.unsigned(setting!("offsets.retention.check.interval.ms")).max(1),
             fast_rebalance: self.get(setting!("vltava.group.fast.rebalance.enable")),
             ..coordinator::group::Config::default()

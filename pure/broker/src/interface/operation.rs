@@ -74,6 +74,11 @@ pub enum ShardOp {
         /// The id of a transaction verification that succeeded.
         verified: Option<u64>,
     },
+    /// The log start offsets of distinct partitions that another node leads.
+    LogStarts {
+        leader: types::NodeId,
+        partitions: Vec<TopicPartition>,
+    },
     /// For the coordinator of this partition of `__transaction_state`.
     Transaction {
         partition: PartitionIndex,
@@ -385,6 +390,8 @@ pub enum Outcome<D: Disk = DynDisk> {
     Fetched(Slice<D::File>),
     Changed,
     Listed(ListedOffset),
+    /// Omits the partitions that failed.
+    LogStarts(Vec<(TopicPartition, Offset)>),
     SegmentOffsets(Vec<Offset>),
     EpochEnd {
         epoch: LeaderEpoch,
@@ -460,6 +467,7 @@ impl Outcome {
             | Outcome::Fetched(_)
             | Outcome::Changed
             | Outcome::Listed(_)
+            | Outcome::LogStarts(_)
             | Outcome::SegmentOffsets(_)
             | Outcome::EpochEnd { .. }
             | Outcome::Deleted { .. }

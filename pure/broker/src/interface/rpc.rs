@@ -136,6 +136,8 @@ pub(crate) enum RpcChannel {
     Listeners,
     /// Probes of other nodes' releases.
     Release,
+    /// The log start offsets of added partitions, which consumers wait for.
+    LogStarts,
 }
 
 /// Why an RPC has no response.

@@ -13,6 +13,7 @@ mod health;
 mod image;
 mod internal_requests;
 mod jobs;
+mod log_starts;
 mod queries;
 mod repair;
 pub(crate) mod requests;
@@ -490,7 +491,7 @@ impl Shard {
             | ShardOp::Checkpoint { shard }
             | ShardOp::Uploads { shard, .. }
             | ShardOp::PollSession { shard, .. } => *shard,
-            ShardOp::AwaitChange { .. } | ShardOp::Refused { .. } => self.context.me,
+            ShardOp::AwaitChange { .. } | ShardOp::LogStarts { .. } | ShardOp::Refused { .. } => self.context.me,
         }
     }
 
@@ -514,6 +515,7 @@ impl Shard {
                 let groups = &mut self.coordinators.groups;
                 groups.perform(&mut self.context, &mut self.replicas, partition, *command, verified, to)
             }
+            ShardOp::LogStarts { leader, partitions } => self.request_log_starts(leader, &partitions, to),
             ShardOp::Transaction { partition, command } => {
                 self.coordinators.transactions.perform(&mut self.context, &mut self.replicas, partition, *command, to)
             }

@@ -12,6 +12,7 @@ const EXPOSURE_MS: u64 = 15_000;
 const ALL: [&str; 4] = ["record", "producer", "offset", "transactional id"];
 const SETTINGS: &[(&str, &str)] = &[
     ("log.retention.check.interval.ms", "1000"),
+    ("offsets.retention.minutes", "10080"),
     ("offsets.retention.check.interval.ms", "1000"),
     ("producer.id.expiration.check.interval.ms", "1000"),
     ("transaction.remove.expired.transaction.cleanup.interval.ms", "1000"),

@@ -1,5 +1,6 @@
 //! Integration tests on in-memory disks. They share one binary so that the broker is compiled once.
 
+mod added_partitions;
 mod authentication;
 mod authorization;
 mod balancer;
@@ -35,6 +36,7 @@ mod matrices;
 mod metrics;
 mod missing_replicas;
 mod old_clients;
+mod overdue_offsets;
 mod partition_memory;
 mod producers;
 mod quotas;

@@ -33,6 +33,11 @@ pub trait Cluster: Send + Sync {
         false
     }
 
+    /// Whether a broker runs Kafka, and could coordinate these groups next.
+    fn has_kafka_brokers(&self) -> bool {
+        false
+    }
+
     /// Whether committed offsets are stored in version 4, which older monitors cannot parse.
     fn has_offsets_v4(&self) -> bool {
         true

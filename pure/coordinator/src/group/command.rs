@@ -275,6 +275,9 @@ pub struct FetchedPartition {
     pub leader_epoch: LeaderEpoch,
     pub metadata: Text,
     pub error: ErrorCode,
+    /// Nothing is committed, but the partition is newer than the group's use of the topic, if it exists. `offset` is then 0,
+    /// and stands for the log start offset.
+    pub is_added: bool,
 }
 
 #[derive(Clone, Debug, Default)]

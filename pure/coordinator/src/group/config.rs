@@ -17,6 +17,8 @@ with_defaults! {
         pub offset_metadata_bytes_max: usize = 4_096,
         /// `offsets.retention.minutes`, in milliseconds.
         pub offsets_retention_ms: i64 = 10_080 * 60_000,
+        /// Whether that is only the default, so that offsets outlive it while there is memory.
+        pub keeps_overdue_offsets: bool = false,
         pub offsets_retention_check_interval_ms: u64 = 600_000,
         /// How far the wall clock may be ahead. Everything expires that much later.
         pub clock_uncertainty_ms: u64 = 0,

@@ -44,7 +44,7 @@ pub(super) fn decide(groups: &mut Groups, step: &mut Step, token: Token, command
             step.respond_when_committed(token, Reply::OffsetCommit(reply));
         }
         Command::OffsetFetch(command) => {
-            let reply = offsets::fetch(groups.get(&command.group), command);
+            let reply = offsets::fetch(step, groups.get(&command.group), command);
             step.respond_when_committed(token, Reply::OffsetFetch(reply));
         }
         Command::OffsetDelete(command) => {

@@ -1,5 +1,6 @@
 //! The context and the result of one group coordinator step.
 
+use super::baselines::{Baselines, Outdated};
 use super::cluster::Metadata;
 use super::command::Reply;
 use super::state::{Member, milliseconds};
@@ -22,6 +23,8 @@ pub enum Undo {
     Replaced { group: Text, new: Text, old: Text, member: Box<Member> },
     /// The timers of a modern group may have expired or been cancelled.
     Timers(Text),
+    /// These baselines are still out of date.
+    Baselines(Outdated),
 }
 
 /// The context of one command or timeout, including the decision that it builds.
@@ -29,6 +32,7 @@ pub(super) struct Step<'a> {
     pub now: Now,
     pub config: &'a Config,
     pub metadata: &'a mut Metadata,
+    pub baselines: &'a mut Baselines,
     pub resolutions: &'a mut consumer::Resolutions,
     pub share: &'a mut share::Pending,
     pub timers: &'a mut Timers,

@@ -18,7 +18,7 @@ const MEMBER_BYTES: usize = 2 * size_of::<Member>() + 768;
 const PENDING_MEMBER_BYTES: usize = 640;
 /// The first nodes of the maps of a topic's offsets.
 const TOPIC_BYTES: usize = 1536;
-const OFFSET_BYTES: usize = 2 * size_of::<Committed>();
+pub(super) const OFFSET_BYTES: usize = 2 * size_of::<Committed>();
 /// The metadata of an offset may vary up to this length without counting as growth.
 const USUAL_METADATA_BYTES: usize = 256;
 /// Each is the first in a map of its own.
@@ -63,7 +63,7 @@ impl Footprint {
 }
 
 impl Group {
-    fn memory_bytes(&self) -> usize {
+    pub(super) fn memory_bytes(&self) -> usize {
         let offsets = self.offsets.len() * TOPIC_BYTES + self.footprint.offset_bytes;
         let pending_offsets = self.pending_offsets.partition_count() * PENDING_OFFSET_BYTES;
         GROUP_BYTES + self.id.len() + offsets + pending_offsets + self.membership_bytes()
@@ -91,8 +91,11 @@ impl Coordinator {
     pub(super) fn account(&mut self, id: &Text) {
         let bytes = self.groups.get_mut(id).map(|group| {
             group.footprint.members_peak = group.footprint.members_peak.max(group.attendance());
-            group.memory_bytes()
+            group.memory_bytes() + self.baselines.memory_bytes(id)
         });
+        if bytes.is_none() {
+            self.expiry.overdue.set(id, None);
+        }
         self.holdings.set(id, bytes);
     }
 

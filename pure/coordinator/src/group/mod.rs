@@ -4,6 +4,7 @@
 //! connections and storage; `machine.rs` describes how the broker drives it.
 
 mod admin;
+mod baselines;
 pub mod cluster;
 pub mod command;
 mod config;
@@ -16,6 +17,7 @@ mod leave;
 mod memory;
 mod modern;
 mod offsets;
+mod overdue;
 mod pending_offsets;
 mod records;
 mod replay;
@@ -37,12 +39,14 @@ pub use config::Config;
 pub use decision::{Decision, Undo};
 pub use expiry::Expired;
 pub use modern::GroupType;
+pub use overdue::choose_overdue;
 pub use restore::{RestoredOffsets, lower_offset};
 pub use state::State;
 pub use views::GroupView;
 
 use crate::holdings::{Growth, Holdings};
 use crate::machine::{Machine, as_coordinator_error};
+use baselines::Baselines;
 use cluster::{Cluster, ClusterChange, Metadata};
 use command::{JoinReply, SyncReply};
 use decision::Step;
@@ -80,6 +84,7 @@ pub struct Coordinator {
     config: Config,
     metadata: Metadata,
     groups: Groups,
+    baselines: Baselines,
     /// Tombstones for modern groups that another type replaced without deleting them.
     superseded: BTreeMap<Text, Vec<Record>>,
     unreadable: Option<Unreadable>,
@@ -107,6 +112,7 @@ impl Coordinator {
             config,
             metadata: Metadata::new(cluster),
             groups: BTreeMap::new(),
+            baselines: Baselines::default(),
             superseded: BTreeMap::new(),
             unreadable: None,
             resolutions: consumer::Resolutions::default(),
@@ -148,7 +154,9 @@ impl Coordinator {
         self.run(now, |groups, step| {
             step.out.records = cleanup;
             step.out.notes.extend(unreadable.map(Unreadable::into_note));
+            step.baselines.outdate_topics(|_| true);
             for group in groups.values_mut() {
+                step.baselines.outdate(&group.id);
                 if let Some(modern) = &group.modern {
                     modern.start_timers(step);
                 }
@@ -168,6 +176,7 @@ impl Coordinator {
             take_waiting(group, ErrorCode::NOT_COORDINATOR, &mut replies);
         }
         self.groups.clear();
+        self.baselines = Baselines::default();
         self.holdings = Holdings::default();
         self.timers = Timers::default();
         replies
@@ -199,6 +208,7 @@ impl Coordinator {
                     Timer::Streams { group, timer } => streams::timer_expired(groups, step, &group, timer),
                     // Its deletions take effect only on replay, so no other timer may run before that.
                     Timer::Retention => return expiry::expire(groups, step, &mut expiry),
+                    Timer::Baselines => step.baselines.resume(),
                     Timer::Join { group } => on(groups, &group, |group| group.join_timed_out(step)),
                     Timer::Sync { group } => on(groups, &group, |group| group.sync_timed_out(step)),
                     Timer::Session { group, member } => {
@@ -225,6 +235,8 @@ impl Coordinator {
             for group in groups.values() {
                 topics.iter().for_each(|topic| group.delete_topic(topic, &mut step.out.records));
             }
+            let names = BTreeSet::from_iter(topics.iter().map(|topic| &topic.name));
+            step.baselines.outdate_topics(|name| names.contains(name));
             share::topics_deleted(groups, step, topics);
         })
     }
@@ -234,8 +246,11 @@ impl Coordinator {
     pub fn failed(&mut self, now: Now, decision: Decision, append: ErrorCode) -> Decision {
         assert_eq!(self.unreplayed, decision.records.len(), "the appended records were replayed");
         self.unreplayed = 0;
-        let changed = Vec::from_iter(decision.undo.iter().map(|undo| match undo {
-            Undo::Assigned(id) | Undo::Replaced { group: id, .. } | Undo::Created(id) | Undo::Timers(id) => id.clone(),
+        let changed = Vec::from_iter(decision.undo.iter().filter_map(|undo| match undo {
+            Undo::Assigned(id) | Undo::Replaced { group: id, .. } | Undo::Created(id) | Undo::Timers(id) => {
+                Some(id.clone())
+            }
+            Undo::Baselines(_) => None,
         }));
         let refusal = self.run(now, |groups, step| {
             let refused = decision.replies.into_iter().map(|(token, reply)| (token, reply.refused(append)));
@@ -254,6 +269,11 @@ impl Coordinator {
                         if group.modern.is_none() && group.offsets.is_empty() {
                             groups.remove(&id);
                         }
+                    }
+                    Undo::Baselines(outdated) => {
+                        let (timer, delay_ms) = step.baselines.postpone(outdated);
+                        let due = step.timers.due(&timer).unwrap_or(now.at.plus_ms(delay_ms));
+                        step.timers.set(timer, due);
                     }
                     Undo::Timers(id) => {
                         if let Some(modern) = groups.get(&id).and_then(|group| group.modern.as_ref()) {
@@ -291,8 +311,8 @@ impl Coordinator {
         assert_eq!(self.unreplayed, 0, "the records of the last decision come first");
         let mut out = Decision::default();
         self.decided_at = now.at;
-        let Coordinator { config, metadata, groups, resolutions, share, timers, rng, .. } = self;
-        work(groups, &mut Step { now, config, metadata, resolutions, share, timers, rng, out: &mut out });
+        let Coordinator { config, metadata, groups, baselines, resolutions, share, timers, rng, .. } = self;
+        work(groups, &mut Step { now, config, metadata, baselines, resolutions, share, timers, rng, out: &mut out });
         self.unreplayed = out.records.len();
         out
     }
@@ -390,6 +410,10 @@ impl Machine for Coordinator {
 
     fn tick(&mut self, now: Now) -> Decision {
         self.tick(now)
+    }
+
+    fn follow_up(&mut self, now: Now) -> Option<Decision> {
+        self.update_baselines(now)
     }
 
     fn go_on(&mut self, now: Now, next: share::Next) -> Decision {

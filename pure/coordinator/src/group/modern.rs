@@ -58,6 +58,11 @@ pub(super) trait Protocol: Any + Debug + Send {
     /// The offsets of a subscribed topic neither expire nor can be deleted.
     fn is_subscribed(&self, topic: &Text) -> bool;
 
+    /// The topics that it may commit offsets in and subscribes to, possibly with repeats.
+    fn subscribed_topics(&self) -> Vec<&Text> {
+        Vec::new()
+    }
+
     /// Applies a record. `key` is positioned after the record type, and `value` starts with its version.
     ///
     /// The first record with a value creates the group, and the tombstone of its metadata record removes it without a

@@ -125,17 +125,24 @@ pub(super) fn fail_all(topics: &[CommitTopic], error: ErrorCode) -> OffsetCommit
     OffsetCommitReply { topics: topics.iter().map(errors).collect() }
 }
 
-/// Returns the committed offsets, or -1 for a partition without one, even if the group is unknown.
-pub(super) fn fetch(group: Option<&Group>, fetch: OffsetFetch) -> OffsetFetchReply {
+/// Returns the committed offsets, or -1 for a partition without one, even if the group is unknown. An added partition
+/// without one starts at its beginning.
+pub(super) fn fetch(step: &mut Step, group: Option<&Group>, fetch: OffsetFetch) -> OffsetFetchReply {
     if let Some(Group { modern: Some(modern), .. }) = group
         && let Err(error) = validate_modern_fetch(&**modern, &fetch)
     {
         return OffsetFetchReply { error, topics: Vec::new() };
     }
     let mut topics = match fetch.topics {
-        Some(topics) => topics.into_iter().map(|topic| fetch_topic(group, topic)).collect(),
-        None => group.map(fetch_all).unwrap_or_default(),
+        Some(topics) => topics.into_iter().map(|topic| fetch_topic(step, group, topic)).collect(),
+        None => group.map(|group| fetch_all(step, group)).unwrap_or_default(),
     };
+    // The group may have subscribed to a topic before this broker knew of it.
+    if let Some(group) = group
+        && topics.iter().flat_map(|topic| &topic.partitions).any(|partition| partition.offset == Offset::NONE)
+    {
+        step.baselines.outdate(&group.id);
+    }
     if let Some(group) = group.filter(|_| fetch.requires_stable) {
         for topic in &mut topics {
             for part in
@@ -148,23 +155,45 @@ pub(super) fn fetch(group: Option<&Group>, fetch: OffsetFetch) -> OffsetFetchRep
     OffsetFetchReply { error: ErrorCode::NONE, topics }
 }
 
-fn fetch_topic(group: Option<&Group>, topic: FetchTopic) -> FetchedTopic {
+fn fetch_topic(step: &Step, group: Option<&Group>, topic: FetchTopic) -> FetchedTopic {
     let offsets = group.and_then(|group| group.offsets.get(&topic.name));
+    let baseline =
+        group.and_then(|group| step.baselines.get(&*step.metadata.cluster, &group.id, (&topic.name, topic.id)));
     let find = |partition: PartitionIndex| {
         let found = offsets.and_then(|offsets| offsets.get(&partition));
-        fetched(partition, found.filter(|committed| !committed.is_of_other_topic(topic.id)))
+        match found.filter(|committed| !committed.is_of_other_topic(topic.id)) {
+            None if baseline.is_some_and(|baseline| baseline.is_added(partition)) => added(partition),
+            found => fetched(partition, found),
+        }
     };
     let partitions = topic.partitions.into_iter().map(find).collect();
     FetchedTopic { name: topic.name, id: topic.id, partitions }
 }
 
-fn fetch_all(group: &Group) -> Vec<FetchedTopic> {
+fn fetch_all(step: &Step, group: &Group) -> Vec<FetchedTopic> {
     let topics = group.offsets.iter().map(|(name, offsets)| FetchedTopic {
         name: name.clone(),
         id: offsets.values().next_back().map(|committed| committed.topic).unwrap_or_default(),
         partitions: offsets.iter().map(|(partition, committed)| fetched(*partition, Some(committed))).collect(),
     });
-    topics.collect()
+    let mut topics = Vec::from_iter(topics);
+    for (name, id, unread) in step.baselines.unread(&*step.metadata.cluster, group) {
+        let at = topics.binary_search_by(|topic| topic.name.cmp(name)).unwrap_or_else(|at| {
+            topics.insert(at, FetchedTopic { name: name.clone(), id, partitions: Vec::new() });
+            at
+        });
+        // The offsets of a deleted topic of the same name must not get this one's id.
+        if topics[at].id.is_zero() || topics[at].id == id {
+            topics[at].id = id;
+            topics[at].partitions.extend(unread.into_iter().map(added));
+            topics[at].partitions.sort_by_key(|it| it.partition);
+        }
+    }
+    topics
+}
+
+fn added(partition: PartitionIndex) -> FetchedPartition {
+    FetchedPartition { offset: Offset::ZERO, is_added: true, ..fetched(partition, None) }
 }
 
 fn fetched(partition: PartitionIndex, committed: Option<&Committed>) -> FetchedPartition {
@@ -174,6 +203,7 @@ fn fetched(partition: PartitionIndex, committed: Option<&Committed>) -> FetchedP
         leader_epoch: committed.map_or(LeaderEpoch(-1), |committed| committed.leader_epoch),
         metadata: committed.map(|committed| committed.metadata.clone()).unwrap_or_default(),
         error: ErrorCode::NONE,
+        is_added: false,
     }
 }
 
@@ -190,8 +220,13 @@ pub(super) fn delete(step: &mut Step, group: Option<&Group>, delete: OffsetDelet
     for (name, partitions) in delete.topics {
         let is_subscribed = group.is_subscribed(&name);
         let error = if is_subscribed { ErrorCode::GROUP_SUBSCRIBED_TO_TOPIC } else { ErrorCode::NONE };
-        let offsets = group.offsets.get(&name).filter(|_| !is_subscribed);
-        let existing = partitions.iter().filter(|at| offsets.is_some_and(|offsets| offsets.contains_key(at)));
+        let (cluster, offsets) = (&*step.metadata.cluster, group.offsets.get(&name));
+        let baseline = cluster.topic(&name).and_then(|topic| step.baselines.get(cluster, &group.id, (&name, topic.id)));
+        // The start of an added partition looks like a committed offset, and is deleted like one.
+        let exists = |at: PartitionIndex| {
+            offsets.is_some_and(|offsets| offsets.contains_key(&at)) || baseline.is_some_and(|it| it.is_added(at))
+        };
+        let existing = partitions.iter().filter(|at| !is_subscribed && exists(**at));
         step.out.records.extend(existing.map(|at| records::offset_tombstone(&group.id, &name, *at)));
         topics.push((name, partitions.into_iter().map(|partition| (partition, error)).collect()));
     }
@@ -212,7 +247,7 @@ impl Group {
     pub fn delete_offsets_where(
         &self,
         into: &mut Vec<Record>,
-        should_delete: impl Fn(&Text, PartitionIndex, &Committed) -> bool,
+        mut should_delete: impl FnMut(&Text, PartitionIndex, &Committed) -> bool,
     ) -> bool {
         let mut all = true;
         for (topic, partitions) in &self.offsets {

@@ -3,7 +3,12 @@
 //! A committed offset's value has version 4 from `metadata.version` 4.1-IV0, and version 3 below that or on a broker
 //! with `zookeeper.connect`. Version 4 has a field for the topic id, so that an offset does not apply to a recreated
 //! topic. In version 3, the id's 16 bytes are appended, which Kafka and Burrow ignore.
+//!
+//! A [baseline](super::baselines) has a record type that Kafka lacks and skips. Its key has the group id and the topic name.
+//! Its value has a version, the topic id, the number of partitions and an array of excluded partitions. Later versions may
+//! only append fields.
 
+use super::baselines::Baseline;
 use super::command::Generation;
 use super::modern::RecordType;
 use super::state::{Committed, Group, Member};
@@ -20,6 +25,9 @@ use types::{LeaderEpoch, Offset, PartitionIndex, Text, Timestamp, TopicId, Topic
 const GROUP_VERSION: i16 = 3;
 /// The only version with an expiry timestamp.
 const EXPIRING_OFFSET_VERSION: i16 = 1;
+
+const BASELINE_KEY: i16 = 10_000;
+const BASELINE_VERSION: i16 = 0;
 
 /// The version of an offset's value. Both keep the topic id, without which the offset would apply to a recreated topic.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -48,6 +56,10 @@ pub(super) enum Key {
         partition: PartitionIndex,
     },
     Group(Text),
+    Baseline {
+        group: Text,
+        topic: Text,
+    },
     Modern {
         group: Text,
         record_type: RecordType,
@@ -133,6 +145,30 @@ pub(super) fn new_group(group: &Text, now: Timestamp) -> Record {
     Record { key: group_key(group), value: Some(encode!(GROUP_VERSION, value, GROUP_VERSION)) }
 }
 
+/// The record of a baseline, or without one its tombstone.
+pub(super) fn baseline(group: &Text, topic: &Text, baseline: Option<&Baseline>) -> Record {
+    let value = baseline.map(|baseline| {
+        let mut value = Writer::with_capacity(26 + size_of_val(baseline.excluded.as_slice()));
+        value.i16(BASELINE_VERSION);
+        value.uuid(baseline.topic);
+        value.i32(baseline.partitions);
+        value.length(false, Some(baseline.excluded.len()));
+        baseline.excluded.iter().for_each(|partition| value.i32(partition.0));
+        value.buffer.freeze()
+    });
+    modern(BASELINE_KEY, group, Some(topic), value)
+}
+
+pub(super) fn read_baseline(value: &Bytes) -> Result<Baseline, Corrupt> {
+    let mut reader = Reader::new(value.clone());
+    let (_version, topic, partitions) = (reader.i16()?, reader.uuid()?, reader.i32()?);
+    let excluded = reader.list(false, |reader| reader.i32().map(PartitionIndex))?;
+    if partitions < 0 || !excluded.is_sorted() {
+        return Err(Corrupt("a baseline has a negative partition count or unsorted partitions".to_owned()));
+    }
+    Ok(Baseline { topic, partitions, excluded })
+}
+
 /// A record of a modern group, or without a value its tombstone. Every key is the record type, the group id, and for some
 /// types a member id or pattern.
 pub(super) fn modern(record_type: i16, group: &Text, name: Option<&Text>, value: Option<Bytes>) -> Record {
@@ -161,6 +197,7 @@ pub(super) fn read_key(key: &Bytes) -> Result<Key, Corrupt> {
             Key::Offset { group: key.group.detached(), topic: key.topic.detached(), partition }
         }
         GroupMetadataKey::KEY => Key::Group(GroupMetadataKey::decode(&mut reader, 0)?.group.detached()),
+        BASELINE_KEY => Key::Baseline { group: reader.text(false)?.detached(), topic: reader.text(false)?.detached() },
         number => {
             let Some(record_type) = RecordType::of(number) else { return Ok(Key::Other) };
             // Every key starts with the group id. The group's protocol decodes the rest.
@@ -286,6 +323,16 @@ mod tests {
         assert!(read_key(&bytes("00010001670001740000000300")).is_err());
         assert!(matches!(read_key(&bytes("0003000167")), Ok(Key::Modern { .. })));
         assert!(matches!(read_key(&bytes("0063000167")), Ok(Key::Other)));
+    }
+
+    #[test]
+    fn a_baseline_has_a_fixed_layout_that_may_grow() {
+        let stored = Baseline { topic: Uuid([1; 16]), partitions: 3, excluded: vec![PartitionIndex(4)] };
+        let record = baseline(&"g".into(), &"t".into(), Some(&stored));
+        let value = "000001010101010101010101010101010101000000030000000100000004";
+        assert_eq!((hex(&record.key).as_str(), hex(&record.value.unwrap()).as_str()), ("2710000167000174", value));
+        assert_eq!(read_baseline(&bytes(&format!("0001{}ff", &value[4..]))), Ok(stored));
+        assert!((0..value.len() / 2).all(|end| read_baseline(&bytes(value).slice(..end)).is_err()));
     }
 
     #[test]

@@ -52,16 +52,27 @@ impl Coordinator {
         }
         let read = records::read_key(key)?;
         let id = match &read {
-            Key::Offset { group, .. } | Key::Group(group) | Key::Modern { group, .. } => group.clone(),
+            Key::Offset { group, .. } | Key::Group(group) | Key::Baseline { group, .. } | Key::Modern { group, .. } => {
+                group.clone()
+            }
             Key::Other => return Ok(()),
+        };
+        let may_outdate = match &read {
+            Key::Offset { .. } | Key::Group(_) => self.is_loaded,
+            // A change of subscriptions raises the group epoch. The many records of a rebalance do not matter.
+            Key::Modern { record_type, .. } => self.is_loaded && record_type.is_metadata,
+            Key::Baseline { .. } | Key::Other => false,
         };
         if self.apply(transaction, (read, key), value)? {
             self.account(&id);
+            if may_outdate {
+                self.baselines.outdate(&id);
+            }
         }
         Ok(())
     }
 
-    /// Returns whether the group's size may have changed, which it does not with most commits.
+    /// Returns whether the group's size or topics may have changed, which they do not with most commits.
     fn apply(
         &mut self,
         transaction: Option<ProducerId>,
@@ -80,14 +91,21 @@ impl Coordinator {
                     None => {
                         let before = group.offsets.get(&topic).and_then(|known| known.get(&partition));
                         let is_resized = before.is_none_or(|before| before.metadata.len() != committed.metadata.len());
+                        let is_of_new_topic = before.is_some_and(|before| before.topic != committed.topic);
                         self.first_positions += u64::from(before.is_none());
                         group.set_offset(topic, partition, committed);
-                        return Ok(is_resized);
+                        return Ok(is_resized || is_of_new_topic);
                     }
                 }
             }
             (Key::Offset { group, topic, partition }, None) => {
                 on(&mut self.groups, &group, |group| group.remove_offset(&topic, partition));
+                if self.is_loaded {
+                    self.baselines.offset_deleted(&group, &topic, partition);
+                }
+            }
+            (Key::Baseline { group, topic }, value) => {
+                self.baselines.replay(group, topic, value.map(records::read_baseline).transpose()?);
             }
             // A live classic group is ahead of its record.
             (Key::Group(id), Some(_))

@@ -8,6 +8,8 @@ use types::{Instant, Text};
 pub(super) enum Timer {
     /// The scan for expired offsets and groups.
     Retention,
+    /// The next attempt to store baselines.
+    Baselines,
     /// The end of a group's join phase, or of one step of its initial delay.
     Join {
         group: Text,
@@ -39,14 +41,20 @@ impl Timer {
     pub(super) fn classic_group(&self) -> Option<&Text> {
         match self {
             Timer::Join { group } | Timer::Sync { group } | Timer::Session { group, .. } => Some(group),
-            Timer::Retention | Timer::Consumer { .. } | Timer::Share { .. } | Timer::Streams { .. } => None,
+            Timer::Retention
+            | Timer::Baselines
+            | Timer::Consumer { .. }
+            | Timer::Share { .. }
+            | Timer::Streams { .. } => None,
         }
     }
 
     pub(super) fn modern_group(&self) -> Option<&Text> {
         match self {
             Timer::Consumer { group, .. } | Timer::Share { group, .. } | Timer::Streams { group, .. } => Some(group),
-            Timer::Retention | Timer::Join { .. } | Timer::Sync { .. } | Timer::Session { .. } => None,
+            Timer::Retention | Timer::Baselines | Timer::Join { .. } | Timer::Sync { .. } | Timer::Session { .. } => {
+                None
+            }
         }
     }
 }

@@ -350,7 +350,10 @@ const CLIENTS: &[Code] = &[
         .remedy("Run `vltava transaction describe`, then `vltava transaction abort`.")
         .logs_recovery("no long-running transaction blocks read_committed consumers any more"),
     warning("expired_offsets")
-        .means("These groups lost their offsets in the last day, after `offsets.retention.minutes` without a commit.")
+        .means(
+            "These groups lost their offsets in the last day, after `offsets.retention.minutes` without a commit. \
+             If that is not set, memory was short.",
+        )
         .remedy("[Reset their offsets](consumer.md#reset-offsets) before their consumers restart.")
         .names(Names::TopicsAndGroups),
     warning("dead_letters")

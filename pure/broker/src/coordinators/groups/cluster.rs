@@ -42,6 +42,10 @@ impl Cluster for Snapshot {
         self.image.mirrored_topic(topic).is_some()
     }
 
+    fn has_kafka_brokers(&self) -> bool {
+        self.image.kafka_brokers().next().is_some()
+    }
+
     /// A cluster with ZooKeeper comes from Kafka 3 or earlier, whatever `metadata.version` its import was given.
     fn has_offsets_v4(&self) -> bool {
         !self.has_zookeeper && self.image.metadata_version() >= MetadataVersion::KAFKA_4_1

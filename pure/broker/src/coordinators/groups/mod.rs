@@ -1,6 +1,8 @@
 //! The group coordinators of one shard: one for each partition of `__consumer_offsets` that it leads.
 
 mod cluster;
+mod overdue;
+mod unknown_starts;
 
 use crate::context::{Context, Deadline};
 use crate::coordinators::host::{Host, HostedCoordinator, partition_of, place};
@@ -19,6 +21,7 @@ use metadata::{Delta, Image};
 use std::sync::Arc;
 use std::task::Poll::{self, Ready};
 use types::{ErrorCode, PartitionIndex, ProducerId, Rng, TopicPartition};
+use unknown_starts::UnknownStarts;
 
 /// How long the warning about a group's expired offsets lasts.
 const EXPIRY_WARNING_MS: i64 = 24 * 60 * 60 * 1000;
@@ -26,6 +29,7 @@ const EXPIRY_WARNING_MS: i64 = 24 * 60 * 60 * 1000;
 #[derive(Default)]
 pub(crate) struct Groups {
     pub host: Host<Coordinator>,
+    pub unknown_starts: UnknownStarts,
     /// A copy of the broker's settings that snapshots share.
     settings: Option<Arc<Settings>>,
 }
@@ -116,6 +120,11 @@ impl Groups {
         self.update_cluster(context, &ClusterChange { topics: deleted, ..ClusterChange::default() });
         let now = context.now;
         self.host.decide_on_all(context, replicas, |machine| machine.topics_deleted(now, topics));
+    }
+
+    pub(crate) fn review_memory(&mut self, context: &mut Context, replicas: &mut Replicas) {
+        self.unknown_starts.expire(context.now.at);
+        self.expire_overdue(context, replicas);
     }
 
     /// Applies changed settings.

@@ -188,9 +188,9 @@ impl<M: HostedCoordinator> Host<M> {
         partition: PartitionIndex,
         mut decision: Decision<M>,
     ) -> VecDeque<M::Next> {
-        if let Err(code) = self.store(context, replicas, partition, &mut decision) {
-            let hosted = self.hosted.get_mut(&partition).expect("it has just decided");
-            decision = hosted.machine.failed(context.now, decision, code);
+        decision = self.store_or_undo(context, replicas, partition, decision);
+        if let Some(follow_up) = self.active(partition).and_then(|machine| machine.follow_up(context.now)) {
+            self.store_or_undo(context, replicas, partition, follow_up);
         }
         for note in decision.notes {
             let level = if note.is_news { Level::Info } else { Level::Debug };
@@ -199,6 +199,17 @@ impl<M: HostedCoordinator> Host<M> {
         self.effects.extend(decision.wishes.into_iter().map(|effect| (partition, effect)));
         self.send_replies(context, decision.now_replies);
         self.wait_until_committed(context, replicas, partition, decision.replies, decision.next)
+    }
+
+    fn store_or_undo(
+        &mut self,
+        context: &mut Context,
+        replicas: &mut Replicas,
+        partition: PartitionIndex,
+        mut decision: Decision<M>,
+    ) -> Decision<M> {
+        let Err(code) = self.store(context, replicas, partition, &mut decision) else { return decision };
+        self.hosted.get_mut(&partition).expect("it has just decided").machine.failed(context.now, decision, code)
     }
 
     /// Appends and replays the records of a decision. After an error, it holds only those that were not appended.

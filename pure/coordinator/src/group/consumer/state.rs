@@ -177,6 +177,10 @@ impl Protocol for Group {
         self.index.topics.contains_key(topic) || self.resolved.values().any(|resolved| resolved.topics.contains(topic))
     }
 
+    fn subscribed_topics(&self) -> Vec<&Text> {
+        self.index.topics.keys().chain(self.resolved.values().flat_map(|resolved| &resolved.topics)).collect()
+    }
+
     fn replay(&mut self, record_type: i16, key: &mut Reader, value: Option<&Bytes>) -> Result<(), Corrupt> {
         records::replay(self, record_type, key, value)
     }

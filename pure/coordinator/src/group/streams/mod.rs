@@ -109,6 +109,10 @@ impl Protocol for Group {
         self.member_count() > 0 && self.stored.topology.as_ref().is_some_and(|it| it.reader_of(topic).is_some())
     }
 
+    fn subscribed_topics(&self) -> Vec<&Text> {
+        self.stored.topology.iter().filter(|_| self.member_count() > 0).flat_map(|it| it.input_topics()).collect()
+    }
+
     fn replay(&mut self, record_type: i16, key: &mut Reader, value: Option<&Bytes>) -> Result<(), Corrupt> {
         self.apply(records::read(record_type, key, value)?);
         Ok(())

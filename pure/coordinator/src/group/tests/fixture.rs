@@ -10,6 +10,7 @@ pub(in crate::group) struct TestCluster {
     pub topics: BTreeMap<Text, Topic>,
     /// Every partition has one replica in each.
     pub racks: Vec<Text>,
+    pub has_kafka_brokers: bool,
     pub consumer: consumer::Config,
     pub share: share::Config,
     pub streams: streams::Config,
@@ -38,6 +39,10 @@ impl Cluster for TestCluster {
         self.racks.clone()
     }
 
+    fn has_kafka_brokers(&self) -> bool {
+        self.has_kafka_brokers
+    }
+
     fn consumer_config(&self, _group: &str) -> consumer::Config {
         self.consumer.clone()
     }
@@ -60,6 +65,8 @@ pub(in crate::group) struct Fixture {
     pub log: Vec<Record>,
     /// Makes the next append fail.
     pub fail_append: bool,
+    /// Otherwise the log has only the records that Kafka writes.
+    pub follows_up: bool,
     /// Replies that `send` has not returned.
     pub replies: BTreeMap<Token, Reply>,
     pub effects: Vec<share::StateRequest>,
@@ -76,6 +83,7 @@ impl Fixture {
             now: Now { at: Instant(0), wall: Timestamp(1_000_000) },
             log: Vec::new(),
             fail_append: false,
+            follows_up: false,
             replies: BTreeMap::new(),
             effects: Vec::new(),
             last_token: 0,
@@ -132,6 +140,11 @@ impl Fixture {
         self.replies.extend(decision.now_replies.into_iter().chain(decision.replies));
         self.effects.extend(decision.wishes);
         self.coordinator.check();
+        if self.follows_up
+            && let Some(follow_up) = self.coordinator.follow_up(self.now)
+        {
+            self.store(follow_up);
+        }
         for next in decision.next {
             let decision = self.coordinator.go_on(self.now, next);
             self.store(decision);

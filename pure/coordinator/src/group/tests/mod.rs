@@ -1,5 +1,6 @@
 //! Scripted clients against one group coordinator. `script.rs` defines the syntax.
 
+mod baselines;
 pub(super) mod fixture;
 mod random;
 mod script;

@@ -256,7 +256,7 @@ impl World {
             }
             (Key::Group(id), None) => self.assignments.retain(|(group, _), _| *group != id),
             (Key::Group(_), Some(_)) => {}
-            (Key::Modern { .. } | Key::Other, _) => unreachable!(),
+            (Key::Baseline { .. } | Key::Modern { .. } | Key::Other, _) => unreachable!(),
         }
     }
 

@@ -411,7 +411,7 @@ impl World {
                     format!("{id} generation={} type={kind} members=[{members}]", group.generation.0)
                 }
                 (Key::Group(id), None) => format!("{id} deleted"),
-                (Key::Modern { .. } | Key::Other, _) => "other".to_owned(),
+                (Key::Baseline { .. } | Key::Modern { .. } | Key::Other, _) => "other".to_owned(),
             };
             self.print(format!("record {line}"));
             self.log.push(record);

@@ -216,7 +216,8 @@ pub const TABLE: &[Definition] = &[
         .doc("Interval at which expired offsets are deleted."),
     int("offsets.retention.minutes", "10080").at_least(1).doc(
         "Time that committed offsets are retained after their group becomes empty. For standalone consumers \
-         and unsubscribed topics, it counts from the last commit.",
+         and unsubscribed topics, it counts from the last commit. Unless it is set, offsets stay longer \
+         while memory allows.",
     ),
     int("offsets.topic.compression.codec", "0")
         .between(0, 4)

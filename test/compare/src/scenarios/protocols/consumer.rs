@@ -233,6 +233,9 @@ impl Group {
         wait_for_topic(side, &self.topics[0], 5);
         publish_to_coordinators(side);
         self.converge(side);
+        let (name, partition_indexes) = (self.topics[0].clone(), vec![3, 4]);
+        let topics = Some(vec![message!(offset_fetch_request::OffsetFetchRequestTopic { name, partition_indexes })]);
+        side.call(7, &message!(OffsetFetchRequest { group_id: self.name.clone(), topics }));
     }
 
     /// Kafka resolves a pattern in the background, so a separate group is compared, by its final assignment only.

@@ -37,6 +37,10 @@ impl Topology {
         self.readers.get(topic)
     }
 
+    pub fn input_topics(&self) -> impl Iterator<Item = &Text> {
+        self.readers.keys()
+    }
+
     /// The topics that must exist before tasks are assigned.
     pub fn required_topics(&self) -> BTreeSet<&Text> {
         let changelogs = self.value.subtopologies.iter().flat_map(|subtopology| &subtopology.state_changelog_topics);

@@ -25,8 +25,8 @@ use terminal::session::Session;
 /// missing or rejects a record, the run stops, and shows the command that skips it. Letters that arrive during a run
 /// are left for the next.
 ///
-/// Concurrent or interrupted runs send no letter twice, except one after SIGKILL, a timeout or a failed commit. After
-/// offsets.retention.minutes without a run, the position expires, and retained letters are pending again.
+/// Concurrent or interrupted runs send no letter twice, except one after SIGKILL, a timeout or a failed commit. If the
+/// position expires, as it does after an explicit offsets.retention.minutes without a run, retained letters are pending again.
 ///
 /// It needs DescribeConfigs on the share group, Read on vltava-redrive.GROUP and on the dead-letter topic, and Write on
 /// the source topics. For letters that are not copies, it also needs Read on the source topics.

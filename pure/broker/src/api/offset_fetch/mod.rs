@@ -4,12 +4,15 @@
 //! 2 asks for all topics by null, 5 has leader epochs, 6 is flexible, 7 may ask for stable offsets only (KIP-447), 8
 //! asks for several groups (KIP-709), 9 serves the new group protocol (KIP-848), 10 names topics by id (KIP-516).
 
+mod added_partitions;
+
 use super::authorization::Caller;
 use super::request_limits::refuse_repeats;
 use super::{Cause, Outcome, Request, Shard, Step, refuse_version};
 use crate::coordinators::Groups;
 use ::metadata::Image;
 use ::metadata::acl::{Operation, ResourceType};
+use added_partitions::Fetched;
 use coordinator::group::command::{Command, FetchTopic, FetchedTopic, OffsetFetch, OffsetFetchReply, Reply};
 use types::{ErrorCode, PartitionIndex, Text, TopicId};
 use wire::offset_fetch_request::{OffsetFetchRequestGroup, OffsetFetchRequestTopics};
@@ -31,6 +34,7 @@ pub(crate) fn start(shard: &mut Shard, request: Request, body: OffsetFetchReques
     }
     let mut shard_ops = Vec::with_capacity(groups.len());
     let mut shape = Vec::with_capacity(groups.len());
+    let names_partitions = Vec::from_iter(groups.iter().map(|group| group.topics.is_some()));
     let caller = Caller::of(shard, &request);
     for group in groups {
         let allowed = caller.may(shard, Operation::Describe, ResourceType::Group, &group.group_id).and(supported);
@@ -44,26 +48,34 @@ pub(crate) fn start(shard: &mut Shard, request: Request, body: OffsetFetchReques
         shape.push((group.group_id, refused, requested));
     }
     Step::all(shard_ops, move |shard, outcomes| {
-        let group_response = |((group_id, refused, requested), outcome): (Shape, Outcome)| {
-            let reply = match outcome {
+        let fetched = |(outcome, is_for_consumer): (Outcome, bool)| {
+            let mut reply = match outcome {
                 Outcome::Group(Reply::OffsetFetch(reply)) => reply,
                 other => OffsetFetchReply { error: other.into_failure().0, topics: Vec::new() },
             };
             // A request for all topics returns only those that the caller may describe.
-            let seen = reply.topics.into_iter();
-            let seen = seen.filter(|it| caller.sees(shard, Operation::Describe, ResourceType::Topic, &it.name));
-            let identified = seen.map(|topic| identify(&shard.context.image, topic));
-            let mut topics: Vec<_> = identified.map(response_topic).collect();
-            topics.extend(refused);
-            if !reply.error.is_ok() {
-                topics.extend(requested.iter().map(|topic| refused_topic(topic, reply.error)));
-            }
-            OffsetFetchResponseGroup { group_id, error_code: reply.error, topics, ..Default::default() }
+            reply.topics.retain(|it| caller.sees(shard, Operation::Describe, ResourceType::Topic, &it.name));
+            Fetched { reply, is_for_consumer }
         };
-        let groups: Vec<_> = shape.into_iter().zip(outcomes).map(group_response).collect();
-        request.count_errors(shard, groups.iter().map(|group| group.error_code));
-        request.reply(&response(&request, groups))
+        let fetched = outcomes.into_iter().zip(names_partitions).map(fetched).collect();
+        added_partitions::resolve(shard, fetched, move |shard, fetched| {
+            let groups = shape.into_iter().zip(fetched);
+            let groups =
+                Vec::from_iter(groups.map(|(shape, it)| group_response(&shard.context.image, shape, it.reply)));
+            request.count_errors(shard, groups.iter().map(|group| group.error_code));
+            request.reply(&response(&request, groups))
+        })
     })
+}
+
+fn group_response(image: &Image, shape: Shape, reply: OffsetFetchReply) -> OffsetFetchResponseGroup {
+    let (group_id, refused, requested) = shape;
+    let mut topics: Vec<_> = reply.topics.into_iter().map(|topic| response_topic(identify(image, topic))).collect();
+    topics.extend(refused);
+    if !reply.error.is_ok() {
+        topics.extend(requested.iter().map(|topic| refused_topic(topic, reply.error)));
+    }
+    OffsetFetchResponseGroup { group_id, error_code: reply.error, topics, ..Default::default() }
 }
 
 /// Also for OffsetCommit. A client whose offsets are in ZooKeeper must not take their absence here for a new group.
