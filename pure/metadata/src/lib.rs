@@ -15,6 +15,7 @@ mod cluster_state;
 pub mod condition;
 pub mod controller;
 pub mod cordon;
+pub mod dead_letters;
 mod decoding;
 pub mod deletion_protection;
 mod delta;

@@ -19,6 +19,12 @@ pub fn is_internal(topic: &str) -> bool {
     [CONSUMER_OFFSETS, TRANSACTION_STATE, SHARE_GROUP_STATE].contains(&topic)
 }
 
+/// Whether Metadata responses flag the topic as internal, so that clients leave it out of listings and patterns.
+#[must_use]
+pub fn is_flagged_internal(topic: &str) -> bool {
+    is_internal(topic) || crate::dead_letters::is_default_topic(topic)
+}
+
 /// Checks a topic's name by Kafka's rules.
 pub fn validate_topic(name: &str) -> Result<(), Refused> {
     let problem = if name.is_empty() {

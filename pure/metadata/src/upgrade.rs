@@ -106,6 +106,8 @@ pub const MIRRORING: Capability = Capability { name: "mirror links", level: 5 };
 pub(crate) const CONFIRMED_SOLE_LEADERS: Capability = Capability { name: "the confirmation of sole leaders", level: 5 };
 /// Older leaders would serve the consumers themselves.
 pub(crate) const DEFAULT_FOLLOWER_FETCHING: Capability = Capability { name: "follower fetching by default", level: 5 };
+/// Older releases would deliver by Kafka's defaults, and would not authorize a default dead-letter topic as its source.
+const SAFE_QUEUES: Capability = Capability { name: "the safe defaults of share groups", level: 7 };
 /// Kafka before 4.4 can neither serve the request nor read its record.
 pub const CONTROLLER_UNREGISTRATION: Capability = Capability { name: "controller unregistration", level: 3 };
 const KAFKA_4_4_METADATA: Capability = Capability { name: "a metadata.version above 30", level: 3 };
@@ -149,6 +151,12 @@ impl Image {
             ),
             None => Ok(()),
         }
+    }
+
+    /// Whether every broker knows Vltava's defaults for share groups, and its additions to their state.
+    #[must_use]
+    pub fn has_safe_queues(&self) -> bool {
+        self.finalized_level() >= SAFE_QUEUES.level && self.kafka_brokers().next().is_none()
     }
 
     /// The level that every node of the cluster must support.

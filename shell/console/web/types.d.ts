@@ -226,6 +226,7 @@ interface DeadLetters {
   topic: string;
   more: boolean;
   letters: (KafkaRecord & {
+    topic: string;
     status: string;
     source: Location64 | null;
     delivery_count: number | null;

@@ -76,7 +76,7 @@ fn describable_topics(shard: &Shard, request: &Request) -> TopicFilter {
         let (principal, host) = (&requester.principal, &requester.host);
         let access =
             AccessRequest { principal, host, operation: Operation::Describe, resource: ResourceType::Topic, name };
-        authorizer.decide(image.rules(), &access).is_allowed()
+        authorizer.decide_in(&image, &access).is_allowed()
     })
 }
 

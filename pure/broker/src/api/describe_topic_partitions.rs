@@ -4,7 +4,7 @@ use super::authorization::Caller;
 use super::metadata::{ids, offline_replicas};
 use super::{Request, Shard, Step};
 use ::metadata::acl::{Operation, ResourceType};
-use ::metadata::names::{is_internal, validate_topic};
+use ::metadata::names::{is_flagged_internal, validate_topic};
 use ::metadata::{Image, Partition, Topic};
 use std::collections::BTreeSet;
 use types::{ErrorCode, NodeId, Text};
@@ -49,7 +49,7 @@ pub(crate) fn start(shard: &mut Shard, request: Request, body: DescribeTopicPart
             let code =
                 if is_valid { ErrorCode::UNKNOWN_TOPIC_OR_PARTITION } else { ErrorCode::INVALID_TOPIC_EXCEPTION };
             response.topics.push(DescribeTopicPartitionsResponseTopic {
-                is_internal: is_internal(&name),
+                is_internal: is_flagged_internal(&name),
                 topic_authorized_operations: caller.operations(shard, ResourceType::Topic, &name),
                 ..refused(name, code)
             });
@@ -97,7 +97,7 @@ fn describe(seen: &Seen<'_>, topic: &Topic, first: usize, count_max: usize) -> D
     DescribeTopicPartitionsResponseTopic {
         name: Some(topic.name.clone()),
         topic_id: topic.id,
-        is_internal: is_internal(&topic.name),
+        is_internal: is_flagged_internal(&topic.name),
         partitions: partitions.map(|(index, partition)| describe_partition(seen, index, partition)).collect(),
         ..Default::default()
     }

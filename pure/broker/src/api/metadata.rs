@@ -11,7 +11,7 @@ use crate::api::endpoints::Reachable;
 use crate::requests::forwarding::awaits_first_broker;
 use ::metadata::acl::{Operation, ResourceType};
 use ::metadata::controller::Reply;
-use ::metadata::names::{is_internal, validate_topic};
+use ::metadata::names::{is_flagged_internal, validate_topic};
 use std::collections::BTreeSet;
 use types::{ErrorCode, NodeId, Text, TopicId};
 use wire::metadata_response::{MetadataResponseBroker, MetadataResponsePartition, MetadataResponseTopic};
@@ -183,7 +183,7 @@ fn describe(shard: &Shard, topic: &::metadata::Topic, view: &View) -> MetadataRe
     MetadataResponseTopic {
         name: Some(topic.name.clone()),
         topic_id: topic.id,
-        is_internal: is_internal(&topic.name),
+        is_internal: is_flagged_internal(&topic.name),
         partitions: (0..).zip(&topic.partitions).map(partition).collect(),
         topic_authorized_operations: match view.operations {
             true => view.caller.operations(shard, ResourceType::Topic, &topic.name),

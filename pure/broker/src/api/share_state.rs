@@ -11,7 +11,7 @@ use crate::coordinators::share_state::{partition, reply_of};
 use crate::interface::rpc::{GROUP_EPOCH_TAG, tagged};
 use crate::interface::share_state;
 use ::metadata::acl::Operation;
-use coordinator::share_state::{Command, Failure, Key, Op, Reply, State, StateBatch};
+use coordinator::share_state::{Command, Extension, Failure, Key, Op, Reply, State, StateBatch};
 use types::{ErrorCode, LeaderEpoch, Offset, PartitionIndex, Text, TopicId, TopicPartition};
 use wire::{
     Body, delete_share_group_state_response as delete, initialize_share_group_state_response as initialize,
@@ -60,7 +60,11 @@ macro_rules! handler {
 handler! {
     start_initialize(InitializeShareGroupStateRequest)
         -> initialize::{InitializeShareGroupStateResponse, InitializeStateResult},
-    |data| Op::Initialize { state_epoch: data.state_epoch, start_offset: Offset(data.start_offset) }
+    |data| Op::Initialize {
+        state_epoch: data.state_epoch,
+        start_offset: Offset(data.start_offset),
+        has_safe_defaults: Extension::decode(&data.unknown_tagged_fields).has_safe_defaults,
+    }
 }
 
 handler! {
@@ -70,6 +74,7 @@ handler! {
         result.state_epoch = state.state_epoch;
         result.start_offset = state.start_offset.0;
         result.state_batches = state.batches.iter().map(|batch| encode_batch!(batch, read)).collect();
+        result.unknown_tagged_fields = state.extension.encode();
     }
 }
 
@@ -81,6 +86,7 @@ handler! {
         start_offset: Offset(data.start_offset),
         delivery_complete_count: data.delivery_complete_count,
         batches: data.state_batches.iter().map(|batch| decode_batch!(batch)).collect(),
+        extension: Extension::decode(&data.unknown_tagged_fields),
     })
 }
 

@@ -298,6 +298,14 @@ pub struct ShareCounters {
     pub renewed: u64,
     pub expired: u64,
     pub dead_letters: u64,
+    /// Given up after their last delivery.
+    pub exhausted: u64,
+    /// Given up, and archived without a dead letter.
+    pub discarded: u64,
+    /// Deleted from the log before they were acknowledged.
+    pub removed: u64,
+    /// Lost by the log after they had been delivered.
+    pub rewound: u64,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -147,7 +147,7 @@ impl AuthorizationCache {
         };
         let allowed = match (&self.authorizer, &action.name) {
             (None, _) => true,
-            (Some(authorizer), Some(name)) => authorizer.decide(image.rules(), &access(name)).is_allowed(),
+            (Some(authorizer), Some(name)) => authorizer.decide_in(image, &access(name)).is_allowed(),
             (Some(authorizer), None) => authorizer.allows_any(image.rules(), &access("")),
         };
         if !allowed && !quietly {

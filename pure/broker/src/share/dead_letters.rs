@@ -3,8 +3,11 @@
 //! A record stays in the state "archiving" until its dead letter is committed. Every failure is retried, also one that
 //! needs an operator, so a dead letter may be written twice but is never lost.
 //!
+//! The default topic is the exception, because nobody has chosen to stall the queue for it. Records that wait for it barely
+//! count towards the record lock limit. If they reach it all the same during a lasting failure, they are archived and reported.
+//!
 //! After a leader change, the first fetch resumes the work. The broker writes with its own permissions, which is why
-//! the topic must opt in, have the configured prefix, and not start with `__`.
+//! a topic that a group names must opt in, have the configured prefix, and not start with `__`.
 
 use super::dead_letter_batch::{DeadLetterBatch, Letter, Source};
 use super::fetch::is_aborted;
@@ -16,6 +19,7 @@ use crate::replicas::Replicas;
 use metadata::Refused;
 use metadata::config::TopicConfig;
 use metadata::controller::NewTopic;
+use metadata::dead_letters::{OPT_IN, new_topic};
 use record::{Codec, Header};
 use replica::{Isolation, Read, Replica};
 use std::collections::VecDeque;
@@ -23,12 +27,13 @@ use std::ops::ControlFlow;
 use types::limits::DECOMPRESSED_BATCH_BYTES_MAX;
 use types::{ErrorCode, Instant, Offset, PartitionIndex, Text, TopicPartition};
 
-const OPT_IN: &str = "errors.deadletterqueue.group.enable";
 const PREFIX: &str = "errors.deadletterqueue.topic.name.prefix";
 const AUTO_CREATE: &str = "errors.deadletterqueue.auto.create.topics.enable";
 
 const RETRY_MS_MIN: u64 = 50;
 const RETRY_MS_MAX: u64 = 5_000;
+/// How long the default topic may stall a partition: longer than a leader election takes.
+const STALL_MS_MAX: u64 = 30_000;
 /// Limits on the work for one batch of dead letters.
 const LETTERS_MAX: usize = 1_000;
 const SOURCE_BATCHES_MAX: usize = 16;
@@ -88,11 +93,22 @@ impl Hosted {
         let Some(topic) = state.config().dead_letter_topic.clone() else {
             // The operator has turned dead letters off.
             *letters = DeadLetters::default();
-            let all: Vec<_> = state.undeliverable().collect();
-            all.into_iter().for_each(|records| state.finish_archiving(records.offsets));
+            state.discard_undeliverable();
             return None;
         };
-        let event = target(context, &topic, self.key.partition.partition).and_then(|target| match target {
+        let is_default = state.config().is_dead_letter_topic_default;
+        let has_lasted = |(since, _): &(Instant, String)| context.now.at.ms_since(*since) >= STALL_MS_MAX;
+        if is_default && letters.failing.as_ref().is_some_and(has_lasted) && state.is_clogged() {
+            // The next letters are tried at least once, and get as much time.
+            *letters = DeadLetters::default();
+            state.discard_undeliverable();
+            return None;
+        }
+        let target = match is_default {
+            true => default_target(context, &topic, self.key.partition),
+            false => target(context, &topic, self.key.partition.partition),
+        };
+        let event = target.and_then(|target| match target {
             Target::Partition { partition, bytes_max } => self.build_batch(context, replica, partition, bytes_max),
             Target::Missing(topic) => {
                 self.dead_letters.in_flight = Some(InFlight::default());
@@ -245,10 +261,27 @@ fn target(context: &Context, name: &Text, source: PartitionIndex) -> Result<Targ
     if !overrides.get(OPT_IN).is_some_and(|value| value.trim().eq_ignore_ascii_case("true")) {
         return Err(format!("it does not have {OPT_IN}=true"));
     }
-    Ok(Target::Partition {
+    Ok(partition_of(context, topic, source))
+}
+
+/// The default topic need not opt in: a consumer that subscribed early may have created it.
+fn default_target(context: &Context, name: &Text, source: TopicPartition) -> Result<Target, String> {
+    let Some(topic) = context.image.topic_by_name(name) else {
+        let source = context.image.topic(source.topic).ok_or("the source topic has been deleted")?;
+        return Ok(Target::Missing(new_topic(&context.image, &context.settings.values, name, source)));
+    };
+    if context.image.topic_overrides(name).get(OPT_IN).is_some_and(|value| value.trim().eq_ignore_ascii_case("false")) {
+        return Err(format!("it has {OPT_IN}=false"));
+    }
+    Ok(partition_of(context, topic, source.partition))
+}
+
+fn partition_of(context: &Context, topic: &metadata::Topic, source: PartitionIndex) -> Target {
+    let config = TopicConfig::effective(&context.settings.values, context.image.topic_overrides(&topic.name));
+    Target::Partition {
         partition: TopicPartition { topic: topic.id, partition: PartitionIndex(source.0 % topic.partition_count()) },
-        bytes_max: usize::try_from(TopicConfig::effective(settings, overrides).max_message_bytes).unwrap_or(0),
-    })
+        bytes_max: usize::try_from(config.max_message_bytes).unwrap_or(0),
+    }
 }
 
 /// Adds the letters of the offsets before `end`. Returns false if the batch is full.

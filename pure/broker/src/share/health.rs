@@ -49,6 +49,6 @@ impl Shares {
             Some(HealthIssue::note("share_state", text))
         });
         let memory = self.is_full().then(|| HealthIssue::note("share_memory", out_of_memory().message));
-        [dead_letters, storage, memory].into_iter().flatten().collect()
+        [dead_letters, storage, memory, self.lost_records_issue(context.now.at)].into_iter().flatten().collect()
     }
 }

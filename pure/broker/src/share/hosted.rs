@@ -3,7 +3,9 @@
 use super::dead_letters::DeadLetters;
 use super::delay::Delay;
 use super::fetch::PageCache;
+use super::lineage;
 use super::partition::SharePartition;
+use super::reports::Reports;
 use super::storage::Storage;
 use crate::interface::share::SessionId;
 use coordinator::share_state::Key;
@@ -29,6 +31,7 @@ pub(super) struct Hosted {
     pub delay: Delay,
     pub storage: Storage,
     pub dead_letters: DeadLetters,
+    pub reports: Reports,
     pub cache: PageCache,
     members: BTreeMap<Text, Reader>,
     next_idle_check: Option<Instant>,
@@ -124,9 +127,12 @@ impl Hosted {
         self.next_idle_check = (!self.members.is_empty()).then(|| now.plus_ms(IDLE_MS));
     }
 
-    /// Adopts the replica's leader epoch, unless another broker may have led in between and changed the state.
+    /// Adopts the replica's leader epoch, unless another broker may have led in between and changed the state, or the
+    /// election has given up records.
     pub fn follow_epoch<'r>(&mut self, replica: &'r mut Replica) -> Result<&'r mut Replica, Refused> {
-        if replica.leader_epoch().0.saturating_sub(self.leader_epoch.0) > 1 {
+        let elections = replica.leader_epoch().0.saturating_sub(self.leader_epoch.0);
+        let is_ahead = |state: &SharePartition| lineage::is_beyond_log(replica, state.in_flight_end());
+        if elections > 1 || elections == 1 && self.state.as_ref().is_some_and(is_ahead) {
             return Err(Refused::new(ErrorCode::NOT_LEADER_OR_FOLLOWER, ""));
         }
         self.leader_epoch = replica.leader_epoch();
@@ -170,6 +176,7 @@ impl Hosted {
             self.state.as_ref().and_then(|state| self.delay.due_at(state.in_flight_end())),
             self.storage.retry_at(),
             self.dead_letters.retry_at(),
+            self.reports.due_at(),
             self.turn.map(|(_, until)| until),
         ];
         deadlines.into_iter().flatten().filter(|at| *at > now).chain(self.next_idle_check).min()

@@ -14,6 +14,9 @@
 //!
 //! - Completed records behind the locks of a member that no longer fetches the partition do not count towards
 //!   `share.partition.max.record.locks`, so those locks cannot stall it.
+//! - A new group starts at the first record, reads only committed ones and backs off before a retry. Every group has a
+//!   dead-letter topic by default (`metadata::dead_letters`).
+//! - State for records that the log has lost is discarded (`lineage`).
 //! - Transaction markers are skipped instead of locked.
 //! - A fetch that exceeds its quota sends its records, and the next request waits. Kafka locks them without sending.
 //! - If `by_duration` finds no record, the group starts at the end. Kafka's fetch fails until there is one.
@@ -25,7 +28,9 @@ mod delay;
 mod fetch;
 mod health;
 mod hosted;
+mod lineage;
 mod partition;
+mod reports;
 mod sessions;
 mod storage;
 mod waiters;
@@ -63,6 +68,7 @@ pub(crate) struct Shares {
     events: VecDeque<(HostedId, Event)>,
     memory: Lease,
     counters: ShareCounters,
+    last_loss: reports::LastLoss,
     /// Every response has its group's lock duration, and resolving group configs costs more than the rest of a fetch.
     lock_durations_ms: BTreeMap<Text, i32>,
 }
@@ -94,6 +100,7 @@ impl Shares {
             events: VecDeque::new(),
             memory: context.node.memory.lease(Pool::Groups),
             counters: ShareCounters::default(),
+            last_loss: None,
             lock_durations_ms: BTreeMap::new(),
         }
     }
@@ -257,9 +264,9 @@ impl Shares {
         for (key, id) in self.ids.clone() {
             let Some(hosted) = self.hosted.get_mut(&id) else { continue };
             if affects_configs {
-                config = config.filter(|(group, _)| *group == key.group);
-                let read = || (key.group.clone(), context.group_config(&key.group).delivery);
-                let (_, delivery) = config.get_or_insert_with(read);
+                let queue = (key.group, key.partition.topic, hosted.storage.has_safe_defaults);
+                config = config.filter(|(cached, _)| *cached == queue);
+                let (_, delivery) = config.get_or_insert_with(|| (queue, hosted.read_config(context)));
                 hosted.delay.configure(delivery.delay_ms);
                 if let Some(state) = &mut hosted.state {
                     state.configure(delivery.clone());
@@ -324,7 +331,9 @@ impl Shares {
             );
         }
         self.events.extend(hosted.next_dead_letters(context, replica).map(|event| (id, event)));
-        self.events.extend(hosted.next_state_command(now).map(|command| (id, Event::State(command))));
+        hosted.count_losses(&mut self.counters);
+        hosted.log_losses_when_due(context, &mut self.last_loss);
+        self.events.extend(hosted.next_state_command(context, replica).map(|command| (id, Event::State(command))));
         if hosted.is_unused(now) && !hosted.unload() {
             return self.evict(context, replicas, id, &Refused::new(ErrorCode::NOT_LEADER_OR_FOLLOWER, ""));
         }
@@ -344,6 +353,8 @@ impl Shares {
     fn evict(&mut self, context: &mut Context, replicas: &mut Replicas, id: HostedId, why: &Refused) {
         let Some(mut hosted) = self.hosted.remove(&id) else { return };
         self.ids.remove(&hosted.key);
+        hosted.count_losses(&mut self.counters);
+        hosted.log_losses(context, &mut self.last_loss);
         self.memory.resize(self.memory.bytes() - hosted.counted_bytes);
         if let Some(at) = hosted.timer {
             context.cancel_timer(at, Deadline::Share(Timer(id.0)));

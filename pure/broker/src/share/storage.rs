@@ -4,14 +4,16 @@
 
 use super::hosted::Hosted;
 use super::partition::SharePartition;
-use super::{HostedId, Shares, leader};
+use super::{HostedId, Shares, leader, lineage};
 use crate::context::Context;
+use crate::interface::Level;
 use crate::interface::operation::{Outcome, ReplyTo};
 use crate::replicas::Replicas;
-use coordinator::share_state::{Command, Failure, Op, Reply, State, UNINITIALIZED_OFFSET};
+use coordinator::share_state::{Command, Extension, Failure, Op, Reply, State, UNINITIALIZED_OFFSET};
 use metadata::Refused;
-use metadata::config::OffsetReset;
-use replica::{Isolation, OffsetSpec};
+use metadata::config::{OffsetReset, ShareDelivery};
+use replica::{Isolation, OffsetSpec, Replica};
+use std::ops::Range;
 use types::{ErrorCode, Instant, LeaderEpoch, Offset, Timestamp, TopicPartition};
 
 /// The pause after a failed command. Fetches get a fatal error for as long.
@@ -20,6 +22,10 @@ const RETRY_MS: u64 = 100;
 #[derive(Default)]
 pub(super) struct Storage {
     state_epoch: i32,
+    /// What the loaded state says about its group.
+    pub has_safe_defaults: bool,
+    /// The offsets whose stored state the next write discards, because the log has lost their records.
+    rewind: Option<Range<Offset>>,
     in_flight: Option<InFlight>,
     needs_verification: bool,
     /// The acknowledgements that the next write confirms.
@@ -77,7 +83,13 @@ impl Storage {
 }
 
 impl Hosted {
-    pub fn next_state_command(&mut self, now: Instant) -> Option<Command> {
+    pub fn read_config(&self, context: &Context) -> ShareDelivery {
+        let group = (&self.key.group, self.storage.has_safe_defaults);
+        ShareDelivery::of(&context.image, &context.settings.values, group, self.key.partition.topic)
+    }
+
+    pub fn next_state_command(&mut self, context: &Context, replica: &Replica) -> Option<Command> {
+        let now = context.now.at;
         if self.state.is_none() && self.is_unused(now) {
             return None;
         }
@@ -86,15 +98,19 @@ impl Hosted {
         {
             return None;
         }
+        let end = self.state.as_ref().map(SharePartition::in_flight_end);
         let (in_flight, op) = match self.state.as_mut().map(SharePartition::begin_write) {
             None => (InFlight::Read, Op::Read { leader_epoch }),
             Some(Some(changes)) => {
+                let lineage = end.filter(|_| context.image.has_safe_queues()).and_then(|end| lineage::of(replica, end));
+                let rewind_to = storage.rewind.as_ref().map(|lost| lost.start);
                 let state = State {
                     state_epoch: storage.state_epoch,
                     leader_epoch,
                     start_offset: changes.start_offset,
                     delivery_complete_count: changes.delivery_complete_count,
                     batches: changes.batches,
+                    extension: Extension { lineage, rewind_to, ..Extension::default() },
                 };
                 (InFlight::Write(std::mem::take(&mut storage.unwritten)), Op::Write(state))
             }
@@ -147,7 +163,7 @@ impl Hosted {
             (InFlight::Read, _) | (_, None) => {
                 self.storage.load_failure = fatal;
                 if let Ok(Some(stored)) = reply {
-                    self.load(context, replicas, since, &stored);
+                    self.load(context, replicas, since, stored);
                 }
                 Ok(())
             }
@@ -155,14 +171,21 @@ impl Hosted {
     }
 
     /// `since` is the beginning of this leader's term.
-    fn load(&mut self, context: &Context, replicas: &mut Replicas, since: Instant, stored: &State) {
-        let config = context.group_config(&self.key.group).delivery;
+    fn load(&mut self, context: &Context, replicas: &mut Replicas, since: Instant, mut stored: State) {
         self.storage.state_epoch = stored.state_epoch;
-        let earlier = self.earlier.take();
+        self.storage.has_safe_defaults = stored.extension.has_safe_defaults;
+        let (config, earlier) = (self.read_config(context), self.earlier.take());
+        self.storage.rewind = lost_offsets(context, replicas, self.key.partition, &stored);
         if stored.start_offset > UNINITIALIZED_OFFSET {
+            if let Some(lost) = &self.storage.rewind {
+                stored.truncate(lost.start);
+            }
             // A record was released before this term, or its back-off has passed, or `earlier` has it.
             let mut state = SharePartition::load(config, since, stored.start_offset, &stored.batches);
             earlier.iter().for_each(|earlier| state.resume_back_offs(earlier));
+            if self.storage.rewind.is_some() {
+                state.require_write();
+            }
             self.state = Some(state);
             return;
         }
@@ -176,11 +199,34 @@ impl Hosted {
 impl Shares {
     pub fn state_replied(&mut self, context: &mut Context, replicas: &mut Replicas, id: HostedId, reply: Reply) {
         let Some(hosted) = self.hosted.get_mut(&id) else { return };
+        let is_written = reply.is_ok() && matches!(hosted.storage.in_flight, Some(InFlight::Write(_)));
+        if let Some(lost) = hosted.storage.rewind.take_if(|_| is_written) {
+            self.counters.rewound = self.counters.rewound.saturating_add(lost.end.minus(lost.start).unsigned_abs());
+            let (group, source) = (&hosted.key.group, context.title(hosted.key.partition));
+            let text = format!(
+                "share group {group:?} was at offset {} of {source}, which has lost its records from offset {} on; the \
+                 group receives the new records at those offsets",
+                lost.end, lost.start
+            );
+            context.log_partition(hosted.key.partition, Level::Warn, text);
+        }
         match hosted.state_replied(context, replicas, reply) {
             Ok(()) => self.advance(context, replicas, id),
             Err(refused) => self.evict(context, replicas, id, &refused),
         }
     }
+}
+
+/// The offsets that have state although the log has lost their records. Kafka's coordinator could not discard it.
+fn lost_offsets(
+    context: &Context,
+    replicas: &mut Replicas,
+    partition: TopicPartition,
+    stored: &State,
+) -> Option<Range<Offset>> {
+    let replica = leader(replicas, partition).ok().filter(|_| context.image.has_safe_queues())?;
+    let had_unclean_election = context.image.partition(partition)?.unclean_epoch != LeaderEpoch::NONE;
+    lineage::divergence(replica, stored, had_unclean_election).map(|first| first..stored.end_offset())
 }
 
 fn reset_offset(

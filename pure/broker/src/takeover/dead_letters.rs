@@ -25,6 +25,12 @@ pub(super) fn groups(image: &Image) -> BTreeSet<Text> {
     groups.map(|(resource, _)| resource.name.clone()).collect()
 }
 
+/// The default dead-letter topics. Kafka would authorize them by their own names, not as their sources.
+pub(super) fn default_topics(image: &Image) -> BTreeSet<Text> {
+    let names = image.topics().map(|topic| &topic.name);
+    names.filter(|name| metadata::dead_letters::is_default_topic(name)).cloned().collect()
+}
+
 /// Adds the archiving records in one partition of `__share_group_state` to the count of each group.
 pub(super) fn count_archiving(
     disk: &DynDisk,

@@ -44,6 +44,8 @@ pub struct Found {
     pub newer_groups: BTreeMap<&'static str, BTreeSet<Text>>,
     /// Share groups whose dead letters Kafka would not write.
     pub dead_letter_groups: BTreeSet<Text>,
+    /// Default dead-letter topics, which Kafka would not authorize as their sources.
+    pub default_dead_letter_topics: BTreeSet<Text>,
     /// The records of each share group that wait for such a dead letter, in this node's replicas of the share state.
     pub archiving: BTreeMap<Text, i64>,
     /// Dynamic configs that only Vltava has, as `NAME of RESOURCE`.
@@ -135,6 +137,7 @@ fn inspect_image(disks: &[DynDisk], properties: &MetaProperties, image: &Image) 
         passwords: image.users().credentials().count(),
         tokens: image.users().tokens().count(),
         dead_letter_groups: if loses_dead_letters { dead_letters::groups(image) } else { BTreeSet::new() },
+        default_dead_letter_topics: dead_letters::default_topics(image),
         own_configs: own_configs(image),
         differences: differences(image),
         tiered: tiered::topics(image),

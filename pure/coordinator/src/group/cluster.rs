@@ -43,6 +43,11 @@ pub trait Cluster: Send + Sync {
         true
     }
 
+    /// Whether a share group that is created now gets Vltava's defaults instead of Kafka's.
+    fn has_safe_queues(&self) -> bool {
+        false
+    }
+
     /// The broker's settings with the group's overrides applied.
     fn consumer_config(&self, group: &str) -> consumer::Config;
 

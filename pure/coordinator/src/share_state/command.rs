@@ -1,5 +1,6 @@
 //! Requests to the share coordinator, and its replies.
 
+use super::Extension;
 use std::fmt;
 use types::{ErrorCode, LeaderEpoch, Offset, PartitionIndex, Text, TopicPartition, Uuid};
 
@@ -64,6 +65,24 @@ pub struct State {
     /// The number of acknowledged or archived records from the start offset on.
     pub delivery_complete_count: i32,
     pub batches: Vec<StateBatch>,
+    pub extension: Extension,
+}
+
+impl State {
+    /// No offset from here on has any state.
+    #[must_use]
+    pub fn end_offset(&self) -> Offset {
+        let ends = self.batches.iter().map(|batch| Offset(batch.last_offset.0.saturating_add(1)));
+        ends.fold(self.start_offset, Offset::max)
+    }
+
+    /// Removes all state from `end` on, so that new records at these offsets do not count as delivered.
+    pub fn truncate(&mut self, end: Offset) {
+        self.batches.retain(|batch| batch.first_offset < end);
+        self.batches.iter_mut().for_each(|batch| batch.last_offset = batch.last_offset.min(end.plus(-1)));
+        self.start_offset = self.start_offset.min(end);
+        self.delivery_complete_count = if self.batches.is_empty() { 0 } else { UNKNOWN_COUNT };
+    }
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -75,7 +94,7 @@ pub struct Command {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Op {
     /// Creates the state, or replaces it.
-    Initialize { state_epoch: i32, start_offset: Offset },
+    Initialize { state_epoch: i32, start_offset: Offset, has_safe_defaults: bool },
     /// Returns the state epoch, start offset and batches, and fences earlier leaders.
     Read { leader_epoch: LeaderEpoch },
     /// Merges the batches into the state. [`UNINITIALIZED_OFFSET`] keeps the start offset.

@@ -50,6 +50,7 @@ impl Entry {
             start_offset,
             delivery_complete_count: delta.delivery_complete_count,
             batches: batches::merge(&state.batches, &batches::normalize(&delta.batches, start_offset), start_offset),
+            extension: state.extension.merged(delta.extension),
         }
     }
 

@@ -8,6 +8,7 @@ mod batches;
 mod command;
 mod config;
 mod entry;
+mod extension;
 mod maintenance;
 mod records;
 mod requests;
@@ -17,6 +18,7 @@ mod tests;
 
 pub use command::{Command, Failure, Key, Op, Reply, State, StateBatch, UNINITIALIZED_OFFSET, UNKNOWN_COUNT};
 pub use config::Config;
+pub use extension::{Extension, Lineage};
 pub use requests::{SHARE_PARTITIONS_MAX, STATE_BATCHES_MAX};
 pub use restore::{RestoredStates, lower_offsets};
 

@@ -1,6 +1,6 @@
 //! Encodes and decodes `__share_group_state` records in Kafka's format.
 
-use super::{Key, State, StateBatch};
+use super::{Extension, Key, State, StateBatch};
 use crate::generated::{
     ShareSnapshotKey, ShareSnapshotValue, ShareUpdateKey, ShareUpdateValue, share_snapshot_value, share_update_value,
 };
@@ -62,6 +62,7 @@ macro_rules! decode_state {
             start_offset: Offset($value.start_offset),
             delivery_complete_count: $value.delivery_complete_count,
             batches: batches.collect(),
+            extension: Extension::decode(&$value.unknown_tagged_fields),
         }
     }};
 }
@@ -84,7 +85,7 @@ pub(super) fn snapshot(key: &Key, snapshot: &Snapshot) -> Record {
         create_timestamp: snapshot.created_at.0,
         write_timestamp: snapshot.written_at.0,
         state_batches: encode_batches!(state.batches, share_snapshot_value),
-        ..Default::default()
+        unknown_tagged_fields: state.extension.encode(),
     };
     Record { key: encode_key(ShareSnapshotKey::KEY, key), value: Some(encode!(VERSION, value, VERSION)) }
 }
@@ -96,7 +97,7 @@ pub(super) fn update(key: &Key, snapshot_epoch: i32, delta: &State) -> Record {
         start_offset: delta.start_offset.0,
         delivery_complete_count: delta.delivery_complete_count,
         state_batches: encode_batches!(delta.batches, share_update_value),
-        ..Default::default()
+        unknown_tagged_fields: delta.extension.encode(),
     };
     Record { key: encode_key(ShareUpdateKey::KEY, key), value: Some(encode!(VERSION, value, VERSION)) }
 }

@@ -2,7 +2,9 @@
 
 use super::entry::Entry;
 use super::records::{self, Snapshot};
-use super::{Coordinator, Failure, Key, Op, Request, State, StateBatch, UNINITIALIZED_OFFSET, UNKNOWN_COUNT, batches};
+use super::{
+    Coordinator, Extension, Failure, Key, Op, Request, State, StateBatch, UNINITIALIZED_OFFSET, UNKNOWN_COUNT, batches,
+};
 use crate::machine::Record;
 use types::limits::GROUP_TEXT_BYTES_MAX;
 use types::{ErrorCode, LeaderEpoch, Offset, Timestamp};
@@ -29,7 +31,10 @@ impl Coordinator {
             return Err(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION.into());
         }
         match (request.command.op, entry) {
-            (Op::Initialize { state_epoch, start_offset }, _) => self.initialize(now, key, state_epoch, start_offset),
+            (Op::Initialize { state_epoch, start_offset, has_safe_defaults }, _) => {
+                let extension = Extension::of_group(has_safe_defaults);
+                self.initialize(now, key, State { extension, ..initial_state(state_epoch, start_offset) })
+            }
             (Op::Read { leader_epoch }, Some(entry)) => Ok(self.read(now, key, entry, leader_epoch)),
             (Op::Write(delta), Some(entry)) => Ok((None, Some(self.write(now, key, entry, delta)?))),
             (Op::Read { .. } | Op::Write(_), None) => unreachable!("check_epochs rejects these"),
@@ -39,7 +44,8 @@ impl Coordinator {
         }
     }
 
-    fn initialize(&self, now: Timestamp, key: &Key, state_epoch: i32, start_offset: Offset) -> Decided {
+    fn initialize(&self, now: Timestamp, key: &Key, state: State) -> Decided {
+        let State { state_epoch, start_offset, .. } = state;
         if key.group.len() > GROUP_TEXT_BYTES_MAX {
             return Err(ErrorCode::INVALID_GROUP_ID.into());
         }
@@ -56,7 +62,6 @@ impl Coordinator {
             Some(entry) if is_retry(entry, state_epoch, start_offset) => return Ok((None, None)),
             Some(entry) => entry.current.epoch.wrapping_add(1),
         };
-        let state = initial_state(state_epoch, start_offset);
         Ok((None, Some(records::snapshot(key, &Snapshot { epoch, created_at: now, written_at: now, state }))))
     }
 
@@ -78,7 +83,10 @@ impl Coordinator {
         if delta.start_offset < UNINITIALIZED_OFFSET || !delta.batches.iter().all(StateBatch::is_valid) {
             return Err(invalid("The start offset or the offsets of a state batch are invalid."));
         }
+        let rewound = rewound(entry, delta.extension);
+        let entry = rewound.as_ref().unwrap_or(entry);
         let state = entry.state();
+        delta.extension = state.extension.merged(delta.extension);
         if delta.start_offset != UNINITIALIZED_OFFSET && delta.start_offset < state.start_offset {
             // A write that timed out can arrive after a later one, whose acknowledgements must stay.
             delta.start_offset = state.start_offset;
@@ -104,6 +112,16 @@ impl Coordinator {
         let epoch = entry.current.epoch.wrapping_add(1);
         records::snapshot(key, &Snapshot { epoch, created_at: now, written_at: now, state: entry.merged(delta) })
     }
+}
+
+/// The entry without the state that a write discards. An update cannot express that, so a snapshot is due.
+fn rewound(entry: &Entry, write: Extension) -> Option<Entry> {
+    let (end, lineage) = write.rewind_to.zip(write.lineage)?;
+    entry.state().extension.precedes(lineage.leader_epoch).then(|| {
+        let mut rewound = Entry { updates: u32::MAX, ..entry.clone() };
+        rewound.current.state.truncate(end);
+        rewound
+    })
 }
 
 fn check_epochs(entry: Option<&Entry>, op: &Op) -> Result<(), Failure> {
@@ -146,6 +164,7 @@ fn initial_state(state_epoch: i32, start_offset: Offset) -> State {
         start_offset,
         delivery_complete_count: if start_offset == UNINITIALIZED_OFFSET { UNKNOWN_COUNT } else { 0 },
         batches: Vec::new(),
+        extension: Extension::default(),
     }
 }
 

@@ -2,7 +2,7 @@
 
 use super::entry::Entry;
 use super::records::{self, Change, Snapshot};
-use super::{Key, State, UNINITIALIZED_OFFSET, UNKNOWN_COUNT};
+use super::{Key, State, UNINITIALIZED_OFFSET};
 use crate::machine::{Corrupt, Record};
 use crate::restore::{Correction, CorrectionKind};
 use std::collections::BTreeMap;
@@ -65,10 +65,7 @@ impl States {
         let mut state = State { state_epoch, leader_epoch, ..self.safe.clone() };
         let is_ahead = state.start_offset > end || state.batches.iter().any(|batch| batch.last_offset >= end);
         if is_ahead {
-            state.batches.retain(|batch| batch.first_offset < end);
-            state.batches.iter_mut().for_each(|batch| batch.last_offset = batch.last_offset.min(end.plus(-1)));
-            state.start_offset = state.start_offset.min(end);
-            state.delivery_complete_count = if state.batches.is_empty() { 0 } else { UNKNOWN_COUNT };
+            state.truncate(end);
         }
         let is_changed = (state.start_offset, &state.batches) != (latest.state.start_offset, &latest.state.batches);
         let kind = if is_ahead { CorrectionKind::Lowered } else { CorrectionKind::Rewound };

@@ -136,7 +136,7 @@ fn check(script: &str, expected: Expect) {
         let (state_epoch, leader_epoch) = (value("epoch="), LeaderEpoch(value("leader=")));
         let start_offset = Offset(value("start=").into());
         let op = match words[0] {
-            "init" => Op::Initialize { state_epoch, start_offset },
+            "init" => Op::Initialize { state_epoch, start_offset, has_safe_defaults: false },
             "read" => Op::Read { leader_epoch },
             "write" => {
                 let batches = words.iter().filter_map(|word| parse_batch(word)).collect();
@@ -146,6 +146,7 @@ fn check(script: &str, expected: Expect) {
                     start_offset,
                     delivery_complete_count: value("done="),
                     batches,
+                    extension: Extension::default(),
                 })
             }
             "delete" => Op::DeleteUpTo(state_epoch),
@@ -182,7 +183,7 @@ fn parse_batch(word: &str) -> Option<StateBatch> {
 }
 
 fn show(state: &State) -> String {
-    let State { state_epoch, leader_epoch, start_offset, delivery_complete_count: done, batches } = state;
+    let State { state_epoch, leader_epoch, start_offset, delivery_complete_count: done, batches, .. } = state;
     let mut text = format!("epoch={state_epoch} leader={leader_epoch} start={start_offset} done={done}");
     for StateBatch { first_offset, last_offset, delivery_state, delivery_count } in batches {
         write!(text, " {first_offset}..{last_offset}/{delivery_state}x{delivery_count}").unwrap();
@@ -301,7 +302,9 @@ fn state_of_deleted_topics_is_removed_also_after_loading_and_failed_appends() {
 fn the_largest_state_fits_in_a_batch() {
     let mut fixture = Fixture::new(Config { updates_per_snapshot: 0, ..Config::default() });
     let key = Key { group: Text::from("g".repeat(types::limits::GROUP_TEXT_BYTES_MAX)), ..key(1) };
-    fixture.call(&key, Op::Initialize { state_epoch: 0, start_offset: Offset::ZERO }).unwrap();
+    fixture
+        .call(&key, Op::Initialize { state_epoch: 0, start_offset: Offset::ZERO, has_safe_defaults: false })
+        .unwrap();
     let state = fixture.call(&key, Op::Summarize).unwrap().unwrap();
     let end = 2 * i64::try_from(STATE_BATCHES_MAX).unwrap();
     let batches = (0..end).step_by(2).map(|offset| batch(offset, offset, 2, 1)).collect();
@@ -330,6 +333,7 @@ fn damaged_records_never_panic() {
         start_offset: Offset(3),
         delivery_complete_count: 2,
         batches: vec![batch(3, 5, 2, 1), batch(7, i64::MAX - 1, 0, 2)],
+        extension: Extension::default(),
     };
     let update = records::update(&key(1), 0, &state);
     let snapshot = Snapshot { epoch: 0, created_at: Timestamp(1), written_at: Timestamp(1), state };
@@ -373,6 +377,7 @@ fn random_write(rng: &mut Rng, model: &mut Model) -> State {
         start_offset: Offset(start),
         delivery_complete_count: 0,
         batches,
+        extension: Extension::default(),
     }
 }
 
@@ -406,7 +411,16 @@ fn random_requests_match_a_model_and_survive_pruning() {
             match (rng.below(20), models.get_mut(&key)) {
                 (0, _) | (4.., None) => {
                     let start = i64::try_from(rng.below(5)).unwrap() - 1;
-                    fixture.call(&key, Op::Initialize { state_epoch: epoch, start_offset: Offset(start) }).unwrap();
+                    fixture
+                        .call(
+                            &key,
+                            Op::Initialize {
+                                state_epoch: epoch,
+                                start_offset: Offset(start),
+                                has_safe_defaults: false,
+                            },
+                        )
+                        .unwrap();
                     models.insert(key, (start, BTreeMap::new()));
                 }
                 (1, _) => {
@@ -431,4 +445,36 @@ fn random_requests_match_a_model_and_survive_pruning() {
         fixture.wait(3_000);
         assert!(fixture.log.iter().map(|(_, records)| records.len()).sum::<usize>() <= 8, "seed {seed}: not pruned");
     }
+}
+
+#[test]
+fn a_rewind_applies_once_and_survives_a_replay() {
+    let (mut coordinator, mut log, key) = (Coordinator::new(Config::default()), Vec::new(), key(0));
+    let mut call = |op| {
+        let request = Request { command: Command { key: key.clone(), op }, partition_exists: true };
+        let (_, record) = coordinator.execute(Timestamp(1), request).unwrap();
+        if let Some(record) = record {
+            coordinator.replay(None, &record.key, record.value.as_ref()).unwrap();
+            log.push(record);
+        }
+        coordinator.states().next().unwrap().1.clone()
+    };
+    let write = |leader: i32, start: i64, batches: Vec<StateBatch>, rewind_to: Option<i64>| {
+        let leader_epoch = LeaderEpoch(leader);
+        let lineage = Some(Lineage { leader_epoch, record_epoch: LeaderEpoch(0), epoch_start_offset: Offset::ZERO });
+        let extension = Extension { has_safe_defaults: false, lineage, rewind_to: rewind_to.map(Offset) };
+        let start_offset = Offset(start);
+        Op::Write(State { state_epoch: 1, leader_epoch, start_offset, delivery_complete_count: 0, batches, extension })
+    };
+    call(Op::Initialize { state_epoch: 1, start_offset: Offset::ZERO, has_safe_defaults: true });
+    call(write(0, 2, vec![batch(3, 9, 2, 1)], None));
+    let state = call(write(1, 2, Vec::new(), Some(5)));
+    assert_eq!((state.start_offset, state.batches), (Offset(2), vec![batch(3, 4, 2, 1)]));
+    assert_eq!(call(write(2, 1, Vec::new(), Some(1))).end_offset(), Offset(1));
+    call(write(2, 7, Vec::new(), None));
+    let state = call(write(2, 1, Vec::new(), Some(1)));
+    assert_eq!((state.start_offset, state.extension.has_safe_defaults), (Offset(7), true));
+    let mut replayed = Coordinator::new(Config::default());
+    log.iter().for_each(|record| replayed.replay(None, &record.key, record.value.as_ref()).unwrap());
+    assert_eq!(replayed.states().next().unwrap().1, &state);
 }

@@ -2,8 +2,10 @@
 //! without ACLs.
 
 use super::index::{AclIndex, Entry};
-use super::{ANONYMOUS, ANY, Cidr, Operation, PatternType, Permission, ResourceType, WILDCARD_PRINCIPAL};
+use super::{ANONYMOUS, ANY, CLUSTER, Cidr, Operation, PatternType, Permission, ResourceType, WILDCARD_PRINCIPAL};
+use crate::Image;
 use crate::config::Settings;
+use crate::dead_letters::{self, Source};
 use std::collections::BTreeSet;
 use types::{Text, Uuid};
 
@@ -73,9 +75,35 @@ impl Authorizer {
         })
     }
 
+    /// A default dead-letter topic is authorized as its source. One that names its source by id needs `decide_in`.
     #[must_use]
     pub fn decide(&self, rules: &AclIndex, action: &AccessRequest<'_>) -> Verdict {
-        self.decide_without(rules, action, None)
+        self.decide_with(rules, action, None)
+    }
+
+    /// As `decide`, with the ACLs and topics of an image.
+    #[must_use]
+    pub fn decide_in(&self, image: &Image, action: &AccessRequest<'_>) -> Verdict {
+        self.decide_with(image.rules(), action, Some(image))
+    }
+
+    fn decide_with(&self, rules: &AclIndex, action: &AccessRequest<'_>, image: Option<&Image>) -> Verdict {
+        let own = self.decide_without(rules, action, None);
+        let source = dead_letters::source(action.name).filter(|_| action.resource == ResourceType::Topic);
+        // The topic's own ACLs can only deny. A wildcard or a prefix would otherwise reveal the records of a denied source.
+        let Some(source) = source.filter(|_| !matches!(own, Verdict::SuperUser | Verdict::Denied(_))) else {
+            return own;
+        };
+        // Only brokers write letters, whose headers decide where a redrive sends them.
+        if matches!(action.operation, Operation::Write | Operation::Create) {
+            let (operation, resource) = (Operation::ClusterAction, ResourceType::Cluster);
+            return self.decide_without(rules, &AccessRequest { operation, resource, name: CLUSTER, ..*action }, None);
+        }
+        let name = match source {
+            Source::Name(name) => Some(name),
+            Source::Id(id) => image.and_then(|image| image.topic(id)).map(|topic| topic.name.as_str()),
+        };
+        name.map_or(Verdict::NotAllowed, |name| self.decide_without(rules, &AccessRequest { name, ..*action }, None))
     }
 
     /// As `decide`, without the ACLs that also cover the first `length` bytes of the name.

@@ -219,3 +219,34 @@ fn filters_match_as_in_kafka() {
     assert_eq!(found(Filter { operation: 3, permission_type: 3, ..Filter::default() }), [1, 2, 5]);
     assert!(found(Filter { pattern_type: 0, ..Filter::default() }).is_empty());
 }
+
+#[test]
+fn a_default_dead_letter_topic_is_authorized_as_its_source() {
+    check(
+        "allow worker read topic jobs; allow worker write topic jobs; allow team read topic jo*; \
+         allow all read topic *; deny all read topic jobs; allow prefix all topic __*; allow named read topic __dlq.jobs; \
+         allow kept read topic jobs; deny kept read topic __dlq.*; allow node all cluster kafka-cluster",
+        &[
+            ("worker read topic __dlq.jobs", true),
+            ("worker describe topic __dlq.jobs", true),
+            ("worker read topic __dlq.mail", false),
+            ("worker write topic __dlq.jobs", false),
+            ("worker delete topic __dlq.jobs", false),
+            ("team read topic __dlq.jobs", true),
+            ("all read topic __dlq.mail", true),
+            ("all read topic __dlq.jobs", false),
+            ("all read topic __dlq-BwcHBwcHBwcHBwcHBwcHBw", false),
+            ("prefix read topic __dlq.jobs", false),
+            ("prefix create topic __dlq.jobs", false),
+            ("named read topic __dlq.jobs", false),
+            ("kept read topic __dlq.jobs", false),
+            ("node create topic __dlq.jobs", true),
+            ("node write topic __dlq.jobs", true),
+            ("node read topic __dlq.jobs", false),
+            ("root read topic __dlq.jobs", true),
+        ],
+    );
+    let (lax, rules) = (authorizer(true), rules("allow alice read topic jobs"));
+    let actions = ["alice read topic __dlq.jobs", "bob read topic __dlq.jobs", "bob read topic __dlq.mail"];
+    assert_eq!(actions.map(|action| authorize(&lax, &rules, action)), [true, false, true]);
+}

@@ -47,7 +47,7 @@ pub fn describe(
         ResourceKind::Topic => topic_entry(settings, set, definition),
         ResourceKind::Broker | ResourceKind::BrokerLogger => broker_entry(settings, resource, definition),
         ResourceKind::ClientMetrics => dynamic_entry(set, definition, Source::ClientMetrics, Vec::new()),
-        ResourceKind::Group => group_entry(settings, set, definition),
+        ResourceKind::Group => group_entry(image, settings, set, definition),
     });
     let mut prefixed = if resource.kind == ResourceKind::Broker { listener_entries(settings) } else { Vec::new() };
     prefixed.retain(|entry| names.is_none_or(|names| names.contains(&entry.name)));
@@ -94,10 +94,12 @@ fn topic_entry(settings: &Settings, set: &Overrides, definition: &Definition) ->
     ConfigEntry { value, ..dynamic_entry(set, definition, Source::DynamicTopic, fallbacks) }
 }
 
-fn group_entry(settings: &Settings, set: &Overrides, definition: &Definition) -> ConfigEntry {
+/// The defaults are those of a new group. Only its coordinators know whether a share group is older.
+fn group_entry(image: &Image, settings: &Settings, set: &Overrides, definition: &Definition) -> ConfigEntry {
     let broker =
         definitions(ResourceKind::Broker).find(|broker| broker.name.strip_prefix("group.") == Some(definition.name));
-    let own_default = || definition.default().map(|value| (definition.name, Source::Default, Text::from_static(value)));
+    let default = super::group::default_of(definition.name, image.has_safe_queues());
+    let own_default = || default.map(|value| (definition.name, Source::Default, Text::from_static(value)));
     let fallbacks = match broker {
         Some(broker) => topic::synonym_values(settings, &[broker.name]),
         None => own_default().into_iter().collect(),

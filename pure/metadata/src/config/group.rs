@@ -2,9 +2,19 @@
 
 use super::setting::{GROUP, Setting, Type};
 use super::{Overrides, Resource, ResourceKind, Settings, Value, find};
-use crate::GroupProtocol;
 use crate::image::Image;
-use types::Text;
+use crate::{GroupProtocol, dead_letters};
+use types::{Text, TopicId};
+
+/// The defaults of a share group that Kafka or an earlier release created, and of all while such a broker is left.
+const KAFKA_DEFAULTS: [(&str, &str); 3] = [
+    ("share.auto.offset.reset", "latest"),
+    ("share.isolation.level", "read_uncommitted"),
+    ("vltava.share.retry.backoff.ms", "0"),
+];
+const DEAD_LETTER_TOPIC: Setting<Option<Text>, GROUP> = setting!(Group, "errors.deadletterqueue.topic.name");
+const COPIES_RECORD: Setting<bool, GROUP> = setting!(Group, "errors.deadletterqueue.copy.record.enable");
+const CREATES_TOPICS: Setting<bool> = setting!("errors.deadletterqueue.auto.create.topics.enable");
 
 /// What applies to a group id, whichever type the group has.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -12,6 +22,7 @@ pub struct GroupConfig {
     pub consumer: Membership,
     pub share: Membership,
     pub streams: Membership,
+    /// With Kafka's defaults. See [`ShareDelivery::of`] for what applies to a partition.
     pub delivery: ShareDelivery,
     /// `streams.num.standby.replicas`
     pub standby_replicas: u32,
@@ -48,6 +59,8 @@ pub struct ShareDelivery {
     pub retry_backoff_ms: u32,
     pub retry_backoff_max_ms: u32,
     pub dead_letter_topic: Option<Text>,
+    /// Whether that is the source's default topic, which nobody has asked for and which must not stall the partition.
+    pub is_dead_letter_topic_default: bool,
     /// Whether a dead letter has the key, value and headers of its record.
     pub dead_letter_copies_record: bool,
     /// Whether a record that waits for its dead letter is stored as archiving. A Kafka broker would never complete it
@@ -68,7 +81,7 @@ impl GroupConfig {
     #[must_use]
     pub fn of(image: &Image, settings: &Settings, group: &Text) -> GroupConfig {
         let own = image.overrides(&Resource::new(ResourceKind::Group, group.clone()));
-        let values = Values { settings, own };
+        let values = Values { settings, own, has_safe_defaults: false };
         macro_rules! membership {
             ($protocol:literal) => {
                 Membership {
@@ -100,9 +113,45 @@ impl GroupConfig {
     }
 }
 
+impl ShareDelivery {
+    /// How a group receives one topic. `has_safe_defaults` is what the group's state says.
+    ///
+    /// Every group gets the default dead-letter topic, because it would lose the records otherwise.
+    #[must_use]
+    pub fn of(
+        image: &Image,
+        settings: &Settings,
+        (group, has_safe_defaults): (&Text, bool),
+        topic: TopicId,
+    ) -> ShareDelivery {
+        let (own, is_allowed) =
+            (image.overrides(&Resource::new(ResourceKind::Group, group.clone())), image.has_safe_queues());
+        let values = Values { settings, own, has_safe_defaults: has_safe_defaults && is_allowed };
+        let mut delivery = values.delivery(image);
+        let is_set = |name: &str| own.is_some_and(|own| own.contains_key(name));
+        let may_create = settings.get(CREATES_TOPICS) || !settings.has(CREATES_TOPICS);
+        if is_allowed
+            && !is_set(DEAD_LETTER_TOPIC.name)
+            && let Some(name) = image.topic(topic).and_then(|it| dead_letters::default_topic(&it.name, it.id))
+            && (may_create || image.topic_by_name(&name).is_some())
+        {
+            (delivery.dead_letter_topic, delivery.is_dead_letter_topic_default) = (Some(name), true);
+            delivery.dead_letter_copies_record |= !is_set(COPIES_RECORD.name);
+        }
+        delivery
+    }
+}
+
+/// The default of a group config, for a group with or without the safe defaults.
+pub(super) fn default_of(name: &str, has_safe_defaults: bool) -> Option<&'static str> {
+    let of_kafka = KAFKA_DEFAULTS.iter().find(|(known, _)| !has_safe_defaults && *known == name);
+    of_kafka.map(|(_, value)| *value).or_else(|| find(ResourceKind::Group, name)?.default())
+}
+
 struct Values<'a> {
     settings: &'a Settings,
     own: Option<&'a Overrides>,
+    has_safe_defaults: bool,
 }
 
 impl Values<'_> {
@@ -120,10 +169,9 @@ impl Values<'_> {
             delay_ms: millis(setting!(Group, "vltava.share.delivery.delay.ms")),
             retry_backoff_ms: millis(setting!(Group, "vltava.share.retry.backoff.ms")),
             retry_backoff_max_ms: millis(setting!(Group, "vltava.share.retry.backoff.max.ms")),
-            dead_letter_topic: self
-                .get(setting!(Group, "errors.deadletterqueue.topic.name"))
-                .filter(|it| !it.is_empty()),
-            dead_letter_copies_record: self.get(setting!(Group, "errors.deadletterqueue.copy.record.enable")),
+            dead_letter_topic: self.get(DEAD_LETTER_TOPIC).filter(|it| !it.is_empty()),
+            is_dead_letter_topic_default: false,
+            dead_letter_copies_record: self.get(COPIES_RECORD),
             stores_archiving: image.feature(GroupProtocol::Share.feature()) >= Some(2)
                 || image.kafka_brokers().next().is_none(),
         }
@@ -137,7 +185,8 @@ impl Values<'_> {
 
     /// A config without a broker setting.
     fn get<T: Type>(&self, setting: Setting<T, GROUP>) -> T {
-        let default = || find(ResourceKind::Group, setting.name).and_then(|it| it.parse(it.default()?).ok());
+        let default =
+            || find(ResourceKind::Group, setting.name)?.parse(default_of(setting.name, self.has_safe_defaults)?).ok();
         T::read_owned(self.own(setting.name).or_else(default).as_ref())
     }
 
@@ -269,7 +318,7 @@ mod tests {
     fn a_stored_value_is_clamped_to_the_brokers_bounds() {
         let own = [("consumer.session.timeout.ms", "1000"), ("streams.num.standby.replicas", "9")];
         let own: Overrides = own.into_iter().map(|(name, value)| (name.into(), value.into())).collect();
-        let values = Values { settings: &Settings::default(), own: Some(&own) };
+        let values = Values { settings: &Settings::default(), own: Some(&own), has_safe_defaults: true };
         assert_eq!(values.number(setting!("group.consumer.session.timeout.ms")), 45_000);
         assert_eq!(values.number(setting!("group.streams.num.standby.replicas")), 2);
         let default = find(ResourceKind::Group, "vltava.share.retry.backoff.max.ms").unwrap().default();

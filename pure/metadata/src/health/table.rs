@@ -358,12 +358,19 @@ const CLIENTS: &[Code] = &[
         .names(Names::TopicsAndGroups),
     warning("dead_letters")
         .means(
-            "A share group has been unable to write to its dead-letter topic for ten seconds. The partition \
-             stalls at its limit of locked records.",
+            "A share group has been unable to write to its dead-letter topic for ten seconds. At its limit of \
+             locked records, the partition stalls, or with the default topic discards the letters.",
         )
         .remedy("Fix the reason in the message; see [Dead-letter queues](queues.md#dead-letter-queues).")
         .names(Names::TopicsAndGroups)
         .logs_recovery("share groups can write their dead letters again"),
+    warning("share_records_lost")
+        .means(
+            "In the last hour, a share group lost records: retention removed them before they were acknowledged, or \
+             their dead letters had to be discarded.",
+        )
+        .remedy("Add workers or raise the topic's retention. The log has the offsets.")
+        .names(Names::TopicsAndGroups),
     warning("share_state")
         .means(
             "A share partition has been unable to load or store its state for ten seconds, so acknowledgements \

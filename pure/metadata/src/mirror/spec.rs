@@ -94,7 +94,7 @@ impl Spec {
     /// The topics of brokers, registries and managed services are never selected.
     #[must_use]
     pub fn selects_topic(&self, name: &str) -> bool {
-        let is_of_platform = crate::names::is_internal(name)
+        let is_of_platform = crate::names::is_flagged_internal(name)
             || ["_schemas", "__remote_log_metadata", "__consumer_timestamps"].contains(&name)
             || ["__amazon_msk_canary", "__confluent", "_redpanda."].iter().any(|prefix| name.starts_with(prefix))
             || name.starts_with("_confluent") && !name.starts_with("_confluent-ksql-");

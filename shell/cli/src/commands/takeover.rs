@@ -377,8 +377,14 @@ impl Report {
         if let Some(groups) = listed(found.archiving.iter().map(|(group, records)| format!("{group} ({records})"))) {
             self.notes.push(format!(
                 "records of the share groups {groups} are in the state \"archiving\", and KAFKA 4.3 AND OLDER WOULD STALL on them. Start \
-                 Vltava, fix or unset their errors.deadletterqueue.topic.name, and run their consumers until the metric \
+                 Vltava, fix their errors.deadletterqueue.topic.name or set it to \"\", and run their consumers until the metric \
                  vltava_share_group_archiving_records is 0 on every broker"
+            ));
+        }
+        if let Some(topics) = listed(&found.default_dead_letter_topics).filter(|_| found.rules > 0) {
+            self.notes.push(format!(
+                "the dead-letter topics {topics} hold copies of records, and KAFKA DOES NOT APPLY THE ACLS OF THEIR SOURCE TOPICS to \
+                 them. Delete them, or give them ACLs of their own"
             ));
         }
         if let Some(groups) = listed(&found.dead_letter_groups) {

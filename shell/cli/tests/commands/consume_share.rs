@@ -8,7 +8,7 @@ use std::io::{BufRead, BufReader};
 fn queue(input: &str) -> World {
     let world = World::start();
     world.run("topic create jobs --partitions 1");
-    world.run("config alter --group workers share.auto.offset.reset=earliest");
+    world.run("config alter --group workers vltava.share.retry.backoff.ms=0");
     world.run(&format!("produce jobs < {input}"));
     world
 }

@@ -12,8 +12,11 @@ const RECORD_LIMIT: (&str, &str) = ("share.acquire.mode", "record_limit");
 /// Longer than one fetch waits.
 const QUIET: Duration = Duration::from_millis(800);
 
-/// Makes this test's share group start at the earliest offset, and sets further group configs.
+/// Makes this test's share group start at the earliest offset and retry at once, and sets further group configs.
 pub async fn configure_group(client: &Client, configs: &[(&str, &str)]) -> Result<(), Error> {
+    // Kafka has no back-off, and refuses this.
+    let at_once = vec![("vltava.share.retry.backoff.ms".into(), ConfigChange::Set("0".into()))];
+    let _ = client.alter_configs(Resource::Group(readers()), at_once, false).await;
     let configs = configs.iter().chain([&("share.auto.offset.reset", "earliest")]);
     let changes = configs.map(|(name, value)| (Text::from(*name), ConfigChange::Set(Text::from(*value))));
     client.alter_configs(Resource::Group(readers()), changes.collect(), false).await

@@ -33,7 +33,7 @@ pub async fn list(call: &Call) -> Outcome {
         let shown = view::record(entry.spot.1, record, &view::PREVIEW);
         let error = failure.and_then(|failure| failure.message.as_deref());
         letters.push(json!({
-            "partition": entry.spot.1.0, "offset": entry.letter.offset.0, "timestamp": entry.letter.timestamp.0,
+            "topic": entry.spot.0.as_str(), "partition": entry.spot.1.0, "offset": entry.letter.offset.0, "timestamp": entry.letter.timestamp.0,
             "key": shown["key"], "value": shown["value"], "status": entry.status(&pending),
             "source": failure.map(|failure| json!({ "topic": failure.source.0.as_str(), "partition": failure.source.1.0, "offset": failure.offset.0 })),
             "delivery_count": failure.and_then(|failure| failure.delivery_count),

@@ -40,7 +40,7 @@ export function deadLetters(page, group) {
               ),
           ],
           [
-            muted("in ", topicLink(data.topic)),
+            muted("in ", ...data.topic.split(", ").flatMap((topic, at) => [at > 0 && ", ", topicLink(topic)])),
             (data.letters.length > 0 || data.more) &&
               action(page, "Send back", () => sendBack(group, running.refresh), "small"),
           ],
@@ -51,9 +51,9 @@ export function deadLetters(page, group) {
 }
 
 /** @param {DeadLetters} data */
-function letters({ topic, letters }) {
+function letters({ letters }) {
   return table("Dead letters", letters, [
-    ["Time", (letter) => recordLink({ topic, ...letter }, time(letter.timestamp).slice(0, 19)), "mono"],
+    ["Time", (letter) => recordLink(letter, time(letter.timestamp).slice(0, 19)), "mono"],
     [
       "Source",
       ({ source }) => (source ? recordLink(source, `${source.topic}-${source.partition}@${source.offset}`) : UNKNOWN),

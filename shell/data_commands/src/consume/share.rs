@@ -28,7 +28,9 @@ pub fn run(command: &Consume, group: &str) -> Result<(), CliError> {
         (command.read_committed, "--read-committed", "share.isolation.level=read_committed"),
     ] {
         if is_given {
-            let hint = format!("run `vltava config alter --group {group} {config}`");
+            let hint = format!(
+                "a new group does that by default; otherwise run `vltava config alter --group {group} {config}`"
+            );
             return Err(CliError::usage(format!("{flag} cannot be used with --share-group: {hint}")));
         }
     }

@@ -106,15 +106,16 @@ impl Supervisor {
         }))
     }
 
-    /// Without its `share.isolation.level`, a share group would receive aborted records.
+    /// Without its `share.isolation.level`, a share group could receive aborted records.
     async fn copy_settings(&self, id: &Text) -> Result<()> {
         let resource = Resource::Group(id.clone());
         let source = self.source.request(Target::Any, DescribeConfigs(resource.clone())).await?;
         let here = self.local.request(Target::Any, DescribeConfigs(resource.clone())).await?;
         let change = |here: &Config| {
-            let source = source
-                .iter()
-                .find(|it| it.name == here.name && it.source == ConfigSource::Group && it.value != here.value)?;
+            // A value that equals the default here is set too, because a share group's defaults depend on its age and topics.
+            let is_missing = |it: &Config| here.source != ConfigSource::Group || it.value != here.value;
+            let source =
+                source.iter().find(|it| it.name == here.name && it.source == ConfigSource::Group && is_missing(it))?;
             Some((here.name.as_str().into(), ConfigChange::Set(source.value.as_deref()?.into())))
         };
         let changes = Vec::from_iter(here.iter().filter_map(change));

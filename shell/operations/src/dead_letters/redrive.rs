@@ -1,7 +1,7 @@
 //! Sends dead letters back to their source partitions.
 //!
 //! Each letter is sent, confirmed and then committed before the next one, so a crash repeats at most one. A transaction
-//! would not do better: share groups read uncommitted records by default, and would receive every aborted attempt.
+//! would not do better: a share group that reads uncommitted records would receive every aborted attempt.
 //! The command joins the position group as a member, so that concurrent runs never hold the same partition.
 
 use super::letter::{Failure, is_of_group, without_error_headers};
@@ -133,7 +133,7 @@ impl<'a, 'b> Redrive<'a, 'b> {
             Poll::Ready(()) => Err(OperationError::failed(format!("interrupted: {retry} to continue"))),
             Poll::Pending => Ok(()),
         };
-        self.consumer.subscribe([queue.topic.clone()]).await.map_err(&failed)?;
+        self.consumer.subscribe(queue.topics.clone()).await.map_err(&failed)?;
         let (mut pending, mut progress_at) = (queue.pending(session).await?, Instant::now());
         // The position expires some time after the group last had a member, so even a run without letters joins it.
         while !pending.is_empty() || !self.has_joined() {

@@ -39,6 +39,7 @@ async fn expire_lock(broker: &TestBroker, consumer: &ShareConsumer) -> Result<()
     consumer.acknowledge(&first[0], AcknowledgeType::Accept)?;
     let results = consumer.commit_sync().await?;
     assert!(results[&first[0].partition].is_err(), "the lock has expired");
+    broker.clock().advance(Duration::from_secs(2)); // Beyond the retry back-off.
     let again = consumer.poll(TIMEOUT).await?;
     assert_eq!((again[0].offset, again[0].delivery_count), (first[0].offset, 2));
     Ok(())

@@ -23,6 +23,7 @@ const GROUP_RESOURCE: i8 = 32;
 const STATE_PARTITIONS: u64 = 2;
 /// The shortest lock duration that can be configured.
 const LOCK_MS: u64 = 1000;
+const DEFAULT_BACKOFF_MS: u64 = 1000;
 /// Apart from the other workloads' senders.
 const SENDER: usize = 100;
 
@@ -82,6 +83,8 @@ impl Groups {
             number("controller.quorum.fetch.timeout.ms", 600 + rng.below(600)),
             number("controller.quorum.election.backoff.max.ms", 50 + rng.below(300)),
             number("replica.fetch.wait.max.ms", 500),
+            // The checks expect the default dead-letter topics on every broker.
+            number("default.replication.factor", count as u64),
             // Rolls the segments of the internal topics, so that they are compacted and pruned.
             number("log.roll.ms", 300 + rng.below(2000)),
             number("log.cleaner.delete.retention.ms", rng.below(1000)),
@@ -142,7 +145,7 @@ impl Cluster {
         for (group, _) in plan.groups.iter().filter(|(_, group_type)| *group_type == GroupType::Share) {
             let share = draw_share_plan(rng, is_finalized);
             world.trace.say(world.now().at, format_args!("{group}: {share:?}"));
-            if share.has_dead_letters {
+            if share.has_dead_letters && !share.uses_defaults {
                 let configs = [("errors.deadletterqueue.group.enable", "true"), ("segment.ms", "600000")];
                 setup.push(create(&new_topic(DEAD_LETTERS, 1, &configs)).into());
             }
@@ -274,7 +277,7 @@ fn disks(world: &Sim) -> Vec<Disks> {
 fn draw_share_plan(rng: &mut Rng, is_finalized: bool) -> SharePlan {
     // Derived without a draw, so that the other settings of a seed stay the same.
     let mut derived = Rng::new(rng.clone().next_u64());
-    SharePlan {
+    let drawn = SharePlan {
         delay_ms: if is_finalized && derived.one_in(4) { 50 + derived.below(600) } else { 0 },
         lock_ms: LOCK_MS + rng.below(500),
         delivery_limit: 2 + i16::try_from(rng.below(4)).expect("small"),
@@ -282,6 +285,18 @@ fn draw_share_plan(rng: &mut Rng, is_finalized: bool) -> SharePlan {
         backoff_ms: if rng.one_in(3) { (50 + rng.below(150), 200 + rng.below(400)) } else { (0, 0) },
         has_dead_letters: !rng.one_in(3),
         copies_records: rng.one_in(2),
+        uses_defaults: false,
+    };
+    if !is_finalized || !derived.one_in(4) {
+        return drawn;
+    }
+    SharePlan {
+        read_committed: true,
+        backoff_ms: (DEFAULT_BACKOFF_MS, DEFAULT_BACKOFF_MS + derived.below(500)),
+        has_dead_letters: true,
+        copies_records: true,
+        uses_defaults: true,
+        ..drawn
     }
 }
 
@@ -299,7 +314,12 @@ fn share_configs(group: &Text, plan: &SharePlan) -> IncrementalAlterConfigsReque
     if plan.delay_ms > 0 {
         configs.push(("vltava.share.delivery.delay.ms", plan.delay_ms.to_string()));
     }
-    if plan.has_dead_letters {
+    if plan.uses_defaults {
+        let defaults = ["share.auto.offset.reset", "share.isolation.level", "vltava.share.retry.backoff.ms"];
+        configs.retain(|(name, _)| !defaults.contains(name));
+    } else if !plan.has_dead_letters {
+        configs.push(("errors.deadletterqueue.topic.name", String::new()));
+    } else {
         configs.push(("errors.deadletterqueue.topic.name", DEAD_LETTERS.to_owned()));
         configs.push(("errors.deadletterqueue.copy.record.enable", plan.copies_records.to_string()));
     }

@@ -21,6 +21,8 @@ pub struct SharePlan {
     pub backoff_ms: (u64, u64),
     pub has_dead_letters: bool,
     pub copies_records: bool,
+    /// The start, the isolation level, the first back-off and the dead letters are left to the defaults.
+    pub uses_defaults: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

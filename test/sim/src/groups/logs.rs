@@ -13,6 +13,8 @@ use types::codec::Reader;
 use types::{Instant, Now, Offset, PartitionIndex, Text};
 
 pub const DEAD_LETTERS: &str = "dlq.sim";
+/// The partitions of the dead-letter topic that groups name, and of the default ones of `TOPICS`.
+const DEAD_LETTER_LOGS: [&str; 3] = ["dlq.sim-0", "__dlq.t0-0", "__dlq.t1-0"];
 const CONSUMER_OFFSETS: &str = "__consumer_offsets";
 const SHARE_GROUP_STATE: &str = "__share_group_state";
 /// A record is seen at most this long after it was written.
@@ -62,7 +64,7 @@ pub(super) struct DeadLetter {
     pub value: Option<Vec<u8>>,
 }
 
-/// Follows `__share_group_state` and the dead-letter topic on every disk, including what is not committed yet.
+/// Follows `__share_group_state` and the dead-letter topics on every disk, including what is not committed yet.
 pub struct LogMonitor {
     disks: Vec<Disks>,
     history: SharedHistory,
@@ -79,7 +81,7 @@ pub struct LogMonitor {
 impl LogMonitor {
     pub fn new(disks: Vec<Disks>, history: SharedHistory, copies_min: usize, state_partitions: u64) -> LogMonitor {
         let state = (0..state_partitions).map(|index| format!("{SHARE_GROUP_STATE}-{index}"));
-        let directories = [format!("{DEAD_LETTERS}-0")].into_iter().chain(state).collect();
+        let directories = DEAD_LETTER_LOGS.map(str::to_owned).into_iter().chain(state).collect();
         let (lengths, batches) = Default::default();
         LogMonitor { disks, history, copies_min, directories, lengths, batches, next_poll: Instant(0) }
     }
@@ -98,6 +100,7 @@ impl LogMonitor {
 
     fn poll(&mut self, now: Instant, disk: usize, directory: usize) {
         let history = &mut *self.history.borrow_mut();
+        let has_letters = directory < DEAD_LETTER_LOGS.len();
         for path in segments(&self.disks[disk], &self.directories[directory]) {
             let length = self.disks[disk]
                 .holding(&path)
@@ -105,7 +108,7 @@ impl LogMonitor {
                 .and_then(|file| file.length())
                 .expect("it is listed");
             // A follower may truncate a dead letter and append another of the same size between two polls.
-            if self.lengths.insert((disk, path.clone()), length) == Some(length) && directory != 0 {
+            if self.lengths.insert((disk, path.clone()), length) == Some(length) && !has_letters {
                 continue;
             }
             for (header, batch) in Batches::new(&read(&self.disks[disk], &path)).map_while(Result::ok) {
@@ -113,12 +116,12 @@ impl LogMonitor {
                 if !copies.insert(disk) || !record::crc_matches(batch) {
                     continue;
                 }
-                match (directory, copies.len()) {
-                    (0, copies) if copies == self.copies_min => for_each_record(batch, |record| {
+                match (has_letters, copies.len()) {
+                    (true, copies) if copies == self.copies_min => for_each_record(batch, |record| {
                         let DeadLetter { group, topic_partition, offset, .. } = dead_letter(record);
                         history.share(&group).partition(&topic_partition).dead_letter_at.entry(offset).or_insert(now);
                     }),
-                    (1.., 1) => for_each_record(batch, |record| {
+                    (false, 1) => for_each_record(batch, |record| {
                         if let Some(record) = state_record(history, record) {
                             history.share(&record.group).partition(&record.topic_partition).stored.apply(now, &record);
                         }
@@ -254,7 +257,9 @@ fn source_records(disk: &Disks, directory: &str) -> BTreeMap<i64, SourceRecord> 
 
 fn dead_letters(disk: &Disks) -> Vec<DeadLetter> {
     let mut all = Vec::new();
-    for_each_in_log(disk, &format!("{DEAD_LETTERS}-0"), |_, record| all.push(dead_letter(record)));
+    for directory in DEAD_LETTER_LOGS {
+        for_each_in_log(disk, directory, |_, record| all.push(dead_letter(record)));
+    }
     all
 }
 

@@ -80,7 +80,7 @@ impl<'a> Disclosure<'a> {
         let Requester { principal, host, .. } = &*self.requester;
         let access = AccessRequest { principal, host, operation: Operation::Describe, resource, name };
         let authorizer = self.shard.authorization.authorizer();
-        authorizer.is_none_or(|it| it.decide(self.shard.context.image.rules(), &access).is_allowed())
+        authorizer.is_none_or(|it| it.decide_in(&self.shard.context.image, &access).is_allowed())
     }
 }
 

@@ -29,7 +29,9 @@ impl Cluster for Snapshot {
     }
 
     fn topic_names<'a>(&'a self, first: &'a str) -> Box<dyn Iterator<Item = &'a Text> + 'a> {
-        Box::new(self.image.topics_from(first).map(|topic| &topic.name))
+        // A pattern such as `.*jobs` must not also subscribe to the dead letters of its topics.
+        let names = self.image.topics_from(first).map(|topic| &topic.name);
+        Box::new(names.filter(|name| !metadata::dead_letters::is_default_topic(name)))
     }
 
     fn racks(&self, topic: Uuid, partition: PartitionIndex) -> Vec<Text> {
@@ -49,6 +51,10 @@ impl Cluster for Snapshot {
     /// A cluster with ZooKeeper comes from Kafka 3 or earlier, whatever `metadata.version` its import was given.
     fn has_offsets_v4(&self) -> bool {
         !self.has_zookeeper && self.image.metadata_version() >= MetadataVersion::KAFKA_4_1
+    }
+
+    fn has_safe_queues(&self) -> bool {
+        self.image.has_safe_queues()
     }
 
     fn consumer_config(&self, group: &str) -> consumer::Config {

@@ -4,7 +4,7 @@ use super::Call;
 use crate::context::Context;
 use crate::interface::rpc::{Address, EncodedRpc, GROUP_EPOCH_TAG, Rpc, RpcChannel, RpcError, RpcResult};
 use crate::interface::rpc::{decode_result, latest_offsets_request, tagged_fields};
-use coordinator::share_state::{Failure, Op, Reply, State, StateBatch, UNKNOWN_COUNT};
+use coordinator::share_state::{Extension, Failure, Op, Reply, State, StateBatch, UNKNOWN_COUNT};
 use std::collections::BTreeMap;
 use types::{ErrorCode, LeaderEpoch, Offset, PartitionIndex, Text, TopicPartition};
 use wire::{
@@ -77,6 +77,7 @@ fn encode_rpc<C: wire::Call>(context: &Context, to: &Address, version: i16, requ
 }
 
 /// `calls` are of one kind and group, and sorted by topic.
+#[expect(clippy::needless_update, reason = "only some of the requests set every field")]
 pub(crate) fn encode(context: &Context, to: &Address, kind: Kind, group: &Text, calls: &[Call]) -> EncodedRpc {
     macro_rules! request {
         ($request:ident, $module:ident::$topic:ident, $op:pat => { $($field:ident: $value:expr),* }) => {{
@@ -99,7 +100,11 @@ pub(crate) fn encode(context: &Context, to: &Address, kind: Kind, group: &Text, 
         Kind::Initialize => request!(
             InitializeShareGroupStateRequest,
             initialize::InitializeStateData,
-            Op::Initialize { state_epoch, start_offset } => { state_epoch: *state_epoch, start_offset: start_offset.0 }
+            Op::Initialize { state_epoch, start_offset, has_safe_defaults } => {
+                state_epoch: *state_epoch,
+                start_offset: start_offset.0,
+                unknown_tagged_fields: Extension::of_group(*has_safe_defaults).encode()
+            }
         ),
         Kind::Read => request!(
             ReadShareGroupStateRequest, read::ReadStateData, Op::Read { leader_epoch } => { leader_epoch: leader_epoch.0 }
@@ -109,9 +114,9 @@ pub(crate) fn encode(context: &Context, to: &Address, kind: Kind, group: &Text, 
             leader_epoch: state.leader_epoch.0,
             start_offset: state.start_offset.0,
             delivery_complete_count: state.delivery_complete_count,
-            state_batches: state.batches.iter().map(|batch| encode_batch!(batch, write)).collect()
+            state_batches: state.batches.iter().map(|batch| encode_batch!(batch, write)).collect(),
+            unknown_tagged_fields: state.extension.encode()
         }),
-        #[expect(clippy::needless_update, reason = "the other requests have further fields")]
         Kind::Delete => {
             request!(DeleteShareGroupStateRequest, delete::DeleteStateData, op @ (Op::Delete | Op::DeleteUpTo(_)) => {
                 unknown_tagged_fields: tagged_fields(
@@ -163,6 +168,7 @@ fn decode_replies(kind: Kind, response: RpcResult) -> Result<BTreeMap<TopicParti
             start_offset: Offset(result.start_offset),
             delivery_complete_count: UNKNOWN_COUNT,
             batches: result.state_batches.iter().map(|batch| decode_batch!(batch)).collect(),
+            extension: Extension::decode(&result.unknown_tagged_fields),
         })),
         Kind::Write => collect!(WriteShareGroupStateRequest, result => None),
         Kind::Delete => collect!(DeleteShareGroupStateRequest, result => None),
@@ -172,6 +178,7 @@ fn decode_replies(kind: Kind, response: RpcResult) -> Result<BTreeMap<TopicParti
             start_offset: Offset(result.start_offset),
             delivery_complete_count: result.delivery_complete_count,
             batches: Vec::new(),
+            extension: Extension::default(),
         })),
     }
     Ok(replies)

@@ -5,7 +5,7 @@
 //! expired fails with `INVALID_RECORD_STATE`, unless the group's start offset has passed the record.
 
 use super::ranges::State;
-use super::{Cause, SharePartition, after_release, give_up};
+use super::{Cause, SharePartition, after_release, count_given_up, give_up};
 use crate::interface::share::{AcknowledgeType, Acknowledgement};
 use metadata::Refused;
 use std::ops::Range as Span;
@@ -80,9 +80,17 @@ impl SharePartition {
             AcknowledgeType::Gap => self.ranges.update(offsets, |range| range.set(State::Archived)),
             AcknowledgeType::Accept => self.ranges.update(offsets, |range| range.set(State::Acknowledged)),
             AcknowledgeType::Release => {
+                let released = self.ranges.iter_from(offsets.start).take_while(|(first, _)| *first < offsets.end);
+                for (first, range) in released.filter(|(_, range)| range.deliveries >= config.delivery_count_limit) {
+                    let exhausted = first.max(offsets.start)..range.end.min(offsets.end);
+                    count_given_up(&mut self.losses, config, exhausted, Cause::Exhausted);
+                }
                 self.ranges.update(offsets, |range| range.set(after_release(config, now, range.deliveries)));
             }
-            AcknowledgeType::Reject => self.ranges.update(offsets, |range| range.set(give_up(config, Cause::Rejected))),
+            AcknowledgeType::Reject => {
+                count_given_up(&mut self.losses, config, offsets.clone(), Cause::Rejected);
+                self.ranges.update(offsets, |range| range.set(give_up(config, Cause::Rejected)));
+            }
             AcknowledgeType::Renew => {
                 let until = self.begin_lock(now);
                 self.ranges.update(offsets, |range| range.state = State::Acquired { member: member.clone(), until });

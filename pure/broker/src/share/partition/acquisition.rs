@@ -6,7 +6,8 @@
 //! client can still merge the responses of several brokers into one poll.
 //!
 //! `share.partition.max.record.locks` counts from the oldest record that is not acknowledged or archived. With a
-//! back-off, a run of such completed records counts as one, so that other records keep flowing.
+//! back-off, a run of such completed records counts as one, so that other records keep flowing. So does a run that waits
+//! for the default dead-letter topic.
 
 use super::SharePartition;
 use super::ranges::{State, Storage};
@@ -123,15 +124,27 @@ impl SharePartition {
         acquisition.chosen
     }
 
+    /// Whether the record lock limit admits no new record, and mostly because of ranges that no member can finish.
+    pub fn is_clogged(&self) -> bool {
+        let is_open = |state: &State| matches!(state, State::Available { .. } | State::Acquired { .. });
+        let settled = self.ranges.iter().filter(|(_, range)| !is_open(&range.state)).count();
+        self.room() <= 0 && 2 * settled >= self.config.record_locks_max as usize
+    }
+
     /// Kafka counts every offset from the start offset on as in flight. A record that waits for its back-off, or for the lock of an
     /// unassigned member, would stall the partition. Completed offsets then do not count, and the number of ranges bounds the state.
     fn room(&self) -> i64 {
         let limit = i64::from(self.config.record_locks_max);
-        if self.config.retry_backoff_ms == 0 && self.unassigned_end <= self.ranges.start() {
+        let is_set_aside =
+            |state: &State| self.config.is_dead_letter_topic_default && matches!(state, State::Archiving(_));
+        if self.config.retry_backoff_ms == 0
+            && self.unassigned_end <= self.ranges.start()
+            && !self.ranges.iter().any(|(_, range)| is_set_aside(&range.state))
+        {
             return limit - self.ranges.end().minus(self.ranges.start());
         }
         let weights = self.ranges.iter().map(|(first, range)| match range.storage {
-            Storage::Stored if range.state.is_complete() => 1,
+            Storage::Stored if range.state.is_complete() || is_set_aside(&range.state) => 1,
             Storage::Stored | Storage::Writing | Storage::Unwritten => range.end.minus(first),
         });
         limit - weights.sum::<i64>()

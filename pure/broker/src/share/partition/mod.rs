@@ -24,12 +24,14 @@
 
 mod acknowledgement;
 mod acquisition;
+mod losses;
 mod persistence;
 mod ranges;
 #[cfg(test)]
 mod tests;
 
 pub(super) use acquisition::Acquisition;
+pub(super) use losses::{Losses, Tally};
 
 use metadata::config::ShareDelivery;
 use ranges::{Range, Ranges, State, Storage};
@@ -45,12 +47,14 @@ pub(super) struct SharePartition {
     unassigned_end: Offset,
     /// The log start offset, as far as it has been seen.
     deleted_before: Offset,
-    /// False until the start offset that `share.auto.offset.reset` chose has been stored.
+    /// False until the start offset that `share.auto.offset.reset` or a rewind chose has been stored.
     is_start_stored: bool,
     /// The start offset of the write in flight.
     writing: Option<Offset>,
     /// No lock expires before this.
     next_expiry: Option<Instant>,
+    /// Since the last `take_losses`.
+    losses: Losses,
 }
 
 /// Records that wait for their dead letters.
@@ -88,6 +92,7 @@ impl SharePartition {
             is_start_stored: false,
             writing: None,
             next_expiry: None,
+            losses: Losses::default(),
         }
     }
 
@@ -111,6 +116,10 @@ impl SharePartition {
 
     pub fn range_count(&self) -> usize {
         self.ranges.len()
+    }
+
+    pub fn take_losses(&mut self) -> Losses {
+        std::mem::take(&mut self.losses)
     }
 
     pub fn counts(&self) -> Counts {
@@ -180,6 +189,9 @@ impl SharePartition {
         self.ranges.update_all(|first, range| {
             if matches!(&range.state, State::Acquired { member, until } if matches(member, *until)) {
                 released += range.end.minus(first).unsigned_abs();
+                if range.deliveries >= self.config.delivery_count_limit {
+                    count_given_up(&mut self.losses, &self.config, first..range.end, Cause::Exhausted);
+                }
                 range.set(after_release(&self.config, now, range.deliveries));
             }
         });
@@ -192,6 +204,12 @@ impl SharePartition {
             return;
         }
         self.deleted_before = offset;
+        for (first, range) in self.ranges.iter().take_while(|(first, _)| *first < offset) {
+            if matches!(range.state, State::Available { .. } | State::Acquired { .. }) {
+                self.losses.removed.add(first..range.end.min(offset));
+            }
+        }
+        self.losses.removed.add(self.ranges.end()..offset);
         self.ranges.update(self.ranges.start()..offset, |range| {
             if matches!(range.state, State::Available { .. } | State::Acquired { .. }) {
                 range.set(State::Archived);
@@ -218,6 +236,14 @@ impl SharePartition {
         });
     }
 
+    /// Archives the records that wait for their dead letters, without them.
+    pub fn discard_undeliverable(&mut self) {
+        for records in self.undeliverable().collect::<Vec<_>>() {
+            self.losses.discarded.add(records.offsets.clone());
+            self.finish_archiving(records.offsets);
+        }
+    }
+
     /// Returns the expiry of a lock that begins now.
     fn begin_lock(&mut self, now: Instant) -> Instant {
         let until = now.plus_ms(u64::from(self.config.record_lock_duration_ms));
@@ -236,6 +262,16 @@ fn after_release(config: &ShareDelivery, now: Instant, deliveries: i16) -> State
 
 fn give_up(config: &ShareDelivery, cause: Cause) -> State {
     if config.dead_letter_topic.is_some() { State::Archiving(cause) } else { State::Archived }
+}
+
+fn count_given_up(losses: &mut Losses, config: &ShareDelivery, offsets: Span<Offset>, cause: Cause) {
+    if config.dead_letter_topic.is_none() {
+        losses.discarded.add(offsets.clone());
+    }
+    match cause {
+        Cause::Rejected => losses.rejected.add(offsets),
+        Cause::Exhausted => losses.exhausted.add(offsets),
+    }
 }
 
 /// Available once the back-off after so many deliveries has passed.

@@ -42,6 +42,11 @@ impl SharePartition {
         partition
     }
 
+    /// The loaded state differs from the stored one. Nothing is delivered until the next write has succeeded.
+    pub fn require_write(&mut self) {
+        self.is_start_stored = false;
+    }
+
     /// Continues the back-offs of an earlier load, for the records that have not been reset since.
     pub fn resume_back_offs(&mut self, earlier: &SharePartition) {
         for (first, delayed) in

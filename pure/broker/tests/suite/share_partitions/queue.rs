@@ -135,12 +135,17 @@ impl<'a> Queue<'a> {
 
     /// A start offset of -1 leaves the choice to `share.auto.offset.reset`.
     pub fn open(brokers: &'a mut Brokers, start_offset: i64) -> Queue<'a> {
+        let mut queue = Queue::attach(brokers);
+        queue.initialize(1, start_offset);
+        queue
+    }
+
+    /// For a group that has its state already.
+    pub fn attach(brokers: &'a mut Brokers) -> Queue<'a> {
         let topics = Some(vec![message!(metadata_request::MetadataRequestTopic { name: Some("t".into()) })]);
         let topic = brokers.exchange(1, 12, &message!(MetadataRequest { topics })).topics.remove(0);
         let partitions = topic.partitions.len().try_into().expect("a few");
-        let mut queue = Queue { brokers, topic_id: topic.topic_id, partitions, node: topic.partitions[0].leader_id };
-        queue.initialize(1, start_offset);
-        queue
+        Queue { brokers, topic_id: topic.topic_id, partitions, node: topic.partitions[0].leader_id }
     }
 
     pub fn coordinator(&mut self) -> i32 {

@@ -94,7 +94,7 @@ impl Group {
             let mut epoch = self.epoch;
             if has_new_topics || hash != self.metadata_hash || self.has_stale_target(&assignable) {
                 epoch = self.next_epoch(step);
-                step.out.records.push(self.epoch_record(epoch, hash));
+                step.out.records.push(self.epoch_record(step, epoch, hash));
             }
             if self.assignment_epoch < epoch {
                 target.delayed_until = self.assignment_delay(step, &config, &target);
@@ -257,7 +257,7 @@ impl Group {
     pub(super) fn remove_member(&self, step: &mut Step, id: &Text, reason: &str) {
         let hash = step.metadata.hash(self.topics_with(id, &BTreeSet::new()));
         step.out.records.extend(self.member_tombstones(id));
-        step.out.records.push(self.epoch_record(self.next_epoch(step), hash));
+        step.out.records.push(self.epoch_record(step, self.next_epoch(step), hash));
         step.timers.cancel(&timer(&self.id, Timer::Session(id.clone())));
         step.note(&self.id, format!("member {id:?} of the share group {reason}"));
     }

@@ -106,10 +106,11 @@ impl Group {
             }
             Plan::Initialize { state_epoch, partitions, intent } => {
                 step.out.records.push(intent);
+                let has_safe_defaults = self.uses_safe_defaults(step);
                 let ops = partitions.into_iter().map(|partition| {
                     let is_added = self.is_added(&*step.metadata.cluster, partition);
                     let start_offset = if is_added { Offset::ZERO } else { UNINITIALIZED_OFFSET };
-                    (partition, Op::Initialize { state_epoch, start_offset })
+                    (partition, Op::Initialize { state_epoch, start_offset, has_safe_defaults })
                 });
                 let ops = ops.collect();
                 operations::start(step, &self.id, Kind::Initialize { retry_at }, ops);

@@ -37,9 +37,11 @@ pub(super) fn alter(
             let mut ledger = group.ledger.clone();
             ledger.begin_initializing(offsets.keys().copied());
             let intent = group.bounded_ledger_record(step, &ledger)?;
-            step.out.records.extend([group.epoch_record(state_epoch, group.metadata_hash), intent]);
+            step.out.records.extend([group.epoch_record(step, state_epoch, group.metadata_hash), intent]);
         }
-        let op = |(partition, start_offset)| (partition, Op::Initialize { state_epoch, start_offset });
+        let has_safe_defaults = group.uses_safe_defaults(step);
+        let op =
+            |(partition, start_offset)| (partition, Op::Initialize { state_epoch, start_offset, has_safe_defaults });
         operations::start(step, &group.id, Kind::Alter(token), offsets.into_iter().map(op).collect());
         Ok(())
     })

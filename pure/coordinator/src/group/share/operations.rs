@@ -173,7 +173,7 @@ fn complete(groups: &mut Groups, step: &mut Step, id: Text, replies: Vec<share_s
     match (kind, group) {
         // Either this coordinator is deposed, and cannot commit the record, or the group has lost its latest records.
         (kind, Some(group)) if is_fenced && matches!(ops[0].1, Op::DeleteUpTo(_)) => {
-            step.out.records.push(group.epoch_record(group.epoch, group.metadata_hash));
+            step.out.records.push(group.epoch_record(step, group.epoch, group.metadata_hash));
             start(step, &id, kind, ops.into_iter().map(|(partition, _)| (partition, Op::Delete)).collect());
         }
         (Kind::Initialize { retry_at }, Some(group)) => group.initialized(step, retry_at, results),

@@ -13,9 +13,11 @@ use crate::generated::{
     ShareGroupTargetAssignmentMetadataValue as TargetEpochValue,
     share_group_current_member_assignment_value as current, share_group_target_assignment_member_value as target,
 };
+use crate::group::Step;
 use crate::group::cluster::Cluster;
 use crate::group::records::{self, decode_copy, modern};
 use crate::machine::{Corrupt, Record, encode};
+use crate::share_state::Extension;
 use bytes::Bytes;
 use types::codec::Reader;
 use types::{Text, Timestamp, TopicId};
@@ -27,8 +29,9 @@ const STABLE: i8 = 0;
 const DELETED_EPOCH: i32 = -1;
 
 impl Group {
-    pub(super) fn epoch_record(&self, epoch: i32, metadata_hash: i64) -> Record {
-        let value = EpochValue { epoch, metadata_hash, ..Default::default() };
+    pub(super) fn epoch_record(&self, step: &Step, epoch: i32, metadata_hash: i64) -> Record {
+        let unknown_tagged_fields = Extension::of_group(self.uses_safe_defaults(step)).encode();
+        let value = EpochValue { epoch, metadata_hash, unknown_tagged_fields };
         modern(EpochKey::KEY, &self.id, None, Some(encode!(VERSION, value, VERSION)))
     }
 
@@ -117,6 +120,7 @@ impl Group {
             EpochKey::KEY => {
                 if let Some(value) = decode_copy(value, EpochValue::decode)? {
                     (self.epoch, self.metadata_hash) = (value.epoch, value.metadata_hash);
+                    self.has_safe_defaults = Extension::decode(&value.unknown_tagged_fields).has_safe_defaults;
                 }
             }
             TargetKey::KEY => match decode_copy(value, TargetValue::decode)? {

@@ -11,6 +11,8 @@ pub(in crate::group) struct Group {
     pub(super) id: Text,
     pub epoch: i32,
     pub(super) metadata_hash: i64,
+    /// The group was created with Vltava's defaults. Partition leaders learn that from its share state.
+    pub(super) has_safe_defaults: bool,
     pub(super) members: BTreeMap<Text, Member>,
     /// The number of members that subscribe to each topic.
     pub(super) subscribers: BTreeMap<Text, usize>,
@@ -51,6 +53,12 @@ impl Group {
     pub(super) fn next_epoch(&self, step: &Step) -> i32 {
         let skipped = if self.epoch == INITIAL_EPOCH { step.share.deleted_epoch_max } else { 0 };
         self.epoch.max(skipped).saturating_add(1)
+    }
+
+    /// As `has_safe_defaults`, also for a group that this step creates.
+    pub(super) fn uses_safe_defaults(&self, step: &Step) -> bool {
+        let is_new = || self.epoch == INITIAL_EPOCH && self.members.is_empty() && self.ledger == Ledger::default();
+        self.has_safe_defaults || is_new() && step.metadata.cluster.has_safe_queues()
     }
 
     /// Adds or changes a member, or removes it.

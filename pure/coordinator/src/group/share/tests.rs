@@ -157,7 +157,11 @@ impl World {
                     "delay" => self.delayed.extend(self.groups.effects.drain(..).flat_map(|it| it.commands)),
                     "newer-state" => {
                         let key = Key { group: GROUP, partition: self.partition(words[1], 0) };
-                        let op = share_state::Op::Initialize { state_epoch: 99, start_offset: Offset::ZERO };
+                        let op = share_state::Op::Initialize {
+                            state_epoch: 99,
+                            start_offset: Offset::ZERO,
+                            has_safe_defaults: false,
+                        };
                         self.call(share_state::Command { key, op }).unwrap();
                     }
                     "lose-state" => self.state = empty_state(&self.groups),

@@ -10,19 +10,19 @@ pub const TABLE: &[Definition] = &[
     like("group.consumer.session.timeout.ms"),
     boolean("errors.deadletterqueue.copy.record.enable", "false").since(3).doc(
         "Copies the key, value and headers of a record into its dead letter, so that it can be sent back after \
-         the original is gone. Aborted records are not copied.",
+         the original is gone. Aborted records are not copied. True by default for a default dead-letter topic.",
     ),
     string("errors.deadletterqueue.topic.name", "")
         .since(3)
-        .doc("Topic that receives a share group's rejected and exhausted records. Empty for none."),
+        .doc("Topic that receives a share group's rejected and exhausted records. If unset, each source topic has its own, __dlq.TOPIC. Set it to the empty string for none."),
     like("group.share.assignment.interval.ms"),
     like("group.share.assignor.offload.enable"),
-    string("share.auto.offset.reset", "latest")
+    string("share.auto.offset.reset", "earliest")
         .valid(Valid::OffsetReset)
         .doc("Where a share group starts in a partition: latest, earliest or by_duration:PnDTnHnMn.nS."),
     like("group.share.delivery.count.limit").at_least(2),
     like("group.share.heartbeat.interval.ms"),
-    string("share.isolation.level", "read_uncommitted")
+    string("share.isolation.level", "read_committed")
         .valid(Valid::OneOf(&["read_committed", "read_uncommitted"]))
         .doc(
             "With read_committed, a share group receives only committed transactional records, and waits for open \
@@ -51,7 +51,7 @@ pub const TABLE: &[Definition] = &[
         .at_least(0)
         .since(3)
         .doc("Maximum delay before a record is delivered again."),
-    int("vltava.share.retry.backoff.ms", "0")
+    int("vltava.share.retry.backoff.ms", "1000")
         .at_least(0)
         .since(3)
         .doc("Delay before the second delivery of a record, which doubles with each further one. 0 disables it."),

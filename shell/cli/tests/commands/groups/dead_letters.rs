@@ -34,6 +34,29 @@ fn add(world: &World, letters: impl IntoIterator<Item = String>) {
 }
 
 #[test]
+fn a_queue_without_settings_sets_its_jobs_aside_and_gets_them_back() {
+    let world =
+        World::with(&["--set", "group.initial.rebalance.delay.ms=0", "--set", "auto.create.topics.enable=false"]);
+    let run = |command: &str, input: &str| {
+        let output = world.feed(command, input.as_bytes());
+        assert!(output.status.success(), "{command}: {output:?}");
+        String::from_utf8_lossy(&output.stdout).into_owned()
+    };
+    for topic in ["jobs", "mail"] {
+        run(&format!("topic create {topic}"), "");
+        run(&format!("produce {topic}"), &format!("of {topic}\n"));
+        assert_eq!(run(&format!("consume {topic} --share-group workers -n 1 --reject"), ""), format!("of {topic}\n"));
+    }
+    let listed = |_| String::from_utf8_lossy(&world.feed("group dead-letters workers", b"").stdout).into_owned();
+    let has_both = |letters: String| letters.contains("__dlq.jobs-0@0") && letters.contains("__dlq.mail-0@0");
+    assert!((0..500).map(listed).any(has_both));
+    assert!(!run("topic list", "").contains("__dlq"));
+    run("topic delete-records jobs:0 --before 1", "");
+    assert!(run(REDRIVE, "").contains("sent back 2 dead letters"));
+    assert_eq!(run("consume jobs --share-group workers -n 1", ""), "of jobs\n");
+}
+
+#[test]
 fn copies_and_originals_are_listed_and_sent_back_once() {
     let world = world();
     world.run(r#"produce jobs -p 1 --from-json < {"value":"expired"}|{"key":"k","value":"kept","timestamp":500,"headers":[{"name":"h","value":"2"}]}"#);

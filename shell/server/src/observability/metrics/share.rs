@@ -43,6 +43,16 @@ pub const METRICS: &[Metric] = &[
         .mbean("kafka.server:type=SharePartitionMetrics,name=AcquisitionLockTimeoutPerSec"),
     Metric::counter("vltava_share_dead_letters", |scrape| scrape.sum(|shard| shard.shares.records.dead_letters))
         .help("Records written to dead-letter topics."),
+    Metric::counter("vltava_share_given_up_records", |scrape| {
+        scrape.sum(|shard| shard.shares.records.rejected.saturating_add(shard.shares.records.exhausted))
+    })
+    .help("Records that were rejected or ran out of deliveries."),
+    Metric::counter("vltava_share_discarded_records", |scrape| scrape.sum(|shard| shard.shares.records.discarded))
+        .help("Given-up records that were archived without a dead letter."),
+    Metric::counter("vltava_share_removed_records", |scrape| scrape.sum(|shard| shard.shares.records.removed))
+        .help("Offsets that retention or DeleteRecords removed before a share group had acknowledged them."),
+    Metric::counter("vltava_share_rewound_records", |scrape| scrape.sum(|shard| shard.shares.records.rewound))
+        .help("Offsets that share groups deliver again, because their partition had lost the first records at them."),
 ];
 
 fn per_position(scrape: &Scrape, value: impl Fn(&SharePosition) -> Option<u64>) -> Vec<Sample> {

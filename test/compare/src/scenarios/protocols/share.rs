@@ -45,6 +45,23 @@ pub fn run(side: &mut Side, dice: &mut Dice) {
     group.finish(side, dice);
 }
 
+/// Turns off Vltava's default back-off and dead letters. Kafka has neither, and refuses the request.
+fn ask_for_kafkas_delivery(side: &mut Side, group: &Text) {
+    let config = |(name, value): (&str, &str)| {
+        message!(incremental_alter_configs_request::AlterableConfig {
+            name: Text::from(name),
+            value: Some(Text::from(value)),
+        })
+    };
+    let configs = [("vltava.share.retry.backoff.ms", "0"), ("errors.deadletterqueue.topic.name", "")];
+    let resources = vec![message!(incremental_alter_configs_request::AlterConfigsResource {
+        resource_type: GROUP,
+        resource_name: group.clone(),
+        configs: configs.map(config).into(),
+    })];
+    side.call_unrecorded(1, &message!(IncrementalAlterConfigsRequest { resources }));
+}
+
 impl Group {
     pub(super) fn start(side: &mut Side, dice: &mut Dice, label: &str) -> Group {
         let (name, topic) = (side.name(label), side.name(&format!("{label}-t")));
@@ -56,6 +73,7 @@ impl Group {
             ("share.delivery.count.limit", Some(dice.pick(&["2", "3", "5"]))),
             ("share.renew.acknowledge.enable", Some(dice.pick(&["true", "true", "false"]))),
         ];
+        ask_for_kafkas_delivery(side, &name);
         configure(side, GROUP, &name, &configs);
         // Kafka requires a UUID in ShareFetch.
         let member = |id: &'static str| Member { id: Text::from(id), ..Member::default() };

@@ -19,6 +19,7 @@ fn config() -> ShareDelivery {
         retry_backoff_ms: 0,
         retry_backoff_max_ms: 60_000,
         dead_letter_topic: None,
+        is_dead_letter_topic_default: false,
         dead_letter_copies_record: false,
         stores_archiving: true,
     }

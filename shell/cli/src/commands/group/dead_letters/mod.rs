@@ -31,17 +31,15 @@ use terminal::session::Session;
 /// It needs DescribeConfigs on the share group, Read on vltava-redrive.GROUP and on the dead-letter topic, and Write on
 /// the source topics. For letters that are not copies, it also needs Read on the source topics.
 #[derive(Debug, Args)]
-#[command(
-    after_help = "The group config errors.deadletterqueue.topic.name names the topic that is read. Letters stay \
-in it. The consumer group vltava-redrive.GROUP records which ones were sent back, so a later run continues after them.
+#[command(after_help = "The group config errors.deadletterqueue.topic.name names the topic that is read. Without it, \
+that is __dlq.TOPIC for each of the group's topics, and the command also needs Describe on the group. Letters stay there. The consumer group vltava-redrive.GROUP records which ones were sent back, so a later run continues after them.
 
 With --json, a listing has one object per line.
 
 Examples:
   vltava group dead-letters workers
   vltava group dead-letters workers --redrive
-  vltava group dead-letters workers --redrive --execute"
-)]
+  vltava group dead-letters workers --redrive --execute")]
 pub struct DeadLetters {
     /// The share group's id
     group: String,
