@@ -13,7 +13,7 @@ def options(client):
     result = {"bootstrap.servers": client["at"], "broker.address.family": "v4", "log_level": 0}
     result["security.protocol"] = ("SASL_" if has_sasl else "") + ("SSL" if has_tls else "PLAINTEXT")
     if has_tls:
-        result["ssl.ca.location"] = f"{SECRETS}/ca.crt"
+        result["ssl.ca.location"] = client.get("ca", f"{SECRETS}/ca.crt")
     if name := client.get("certificate"):
         result |= {"ssl.certificate.location": f"{SECRETS}/{name}.crt", "ssl.key.location": f"{SECRETS}/{name}.key"}
     if "sasl" in client:

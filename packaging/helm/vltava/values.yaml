@@ -48,6 +48,12 @@ scaleDown:
 config: {}
 extraEnv: []
 
+# A new installation without auth.existingSecret or tls.clientAuth=required gets generated passwords and, without `tls`, a
+# generated CA and certificate that are valid for ten years. Their Secrets, NAME-generated-*, survive `helm uninstall`.
+# An upgrade keeps the security of the installation. `helm template` and Argo CD cannot generate them, and fail instead.
+# If true, nothing is generated, and without `auth` every pod in Kubernetes can read and delete all data.
+allowInsecure: false
+
 tls:
   # A Secret with tls.crt, tls.key and ca.crt. Enables TLS on all Kafka listeners, and mutual TLS between nodes.
   existingSecret: ""
@@ -64,7 +70,7 @@ tls:
   clientAuth: none
 
 auth:
-  # A Secret with admin-password and node-password. Enables SCRAM-SHA-512 and ACLs. Without it, anyone who reaches the
+  # A Secret with admin-password and node-password. Enables SCRAM-SHA-512 and ACLs. Without them, anyone who reaches the
   # controller port with a certificate from the same CA can act as a node.
   # The passwords must not contain commas, quotes, backslashes or line breaks. admin-password creates the super user admin
   # in a new cluster; editing it later does not change the password.

@@ -16,6 +16,7 @@ from sandbox import GATEWAY
 
 PREVIOUS = f"previous/{CHART}"
 SINGLE = {"replicas": 1, "controllers": 1}
+INSECURE = {"allowInsecure": True}
 SECURED = {"tls": {"existingSecret": "kafka-tls"}, "auth": {"existingSecret": "kafka-auth"}}
 
 
@@ -27,6 +28,54 @@ def create_secrets():
 def issue(name, hosts, issuer="ca"):
     credentials.issue(name, issuer, "subjectAltName=" + ",".join(f"DNS:{host}" for host in hosts))
     return credentials.tls_secret(name, issuer)
+
+
+def generated_secrets(release):
+    """A new installation is secured without a value, and keeps its credentials through upgrades and a reinstallation."""
+
+    def secrets():
+        return {name: api.data("Secret", f"kafka-generated-{name}") for name in ["auth", "ca", "tls"]}
+
+    def outcomes(at):
+        trusting = {"at": at, "tls": True, "ca": "generated.crt"}
+        admin = trusting | {"sasl": f"SCRAM-SHA-512 admin {password}"}
+        return [clients.produce(client) for client in [admin, trusting, {"at": at}]]
+
+    release.values |= SINGLE | {"maintenanceWaitSeconds": 0}
+    refused("allowInsecure=true", release.render)
+    notes = release.upgrade()
+    password, ca = (release.shell(line) for line in notes.splitlines() if "kubectl get secret" in line)
+    Path("generated.crt").write_text(ca)
+    release.await_pods(1)
+    assert outcomes("kafka:9092") == ["writes", "refused", "refused"]
+    release.fill("single", 1)
+    first = secrets()
+    for flags in ["", "--reuse-values"]:
+        release.upgrade(flags)
+        assert secrets() == first
+    refused("to PLAINTEXT", release.upgrade, "--set allowInsecure=true")
+    release.shell("helm uninstall kafka")
+    until(lambda: not api.get("pods")["items"], "the deletion")
+    release.values |= manual.values("Connect from outside Kubernetes")
+    release.upgrade()
+    release.await_pods(1)
+    assert [name for name, data in secrets().items() if data != first[name]] == ["tls"]
+    assert outcomes("kafka.events.example.com:9095") == ["writes", "refused", "refused"]
+    release.verify("single")
+
+
+def open_installation(release):
+    """An upgrade from a chart that generated nothing keeps the clients without credentials."""
+    release.values |= SINGLE
+    release.shell(f"helm install kafka {PREVIOUS} --values values.yaml")
+    release.await_pods(1)
+    release.values |= {"maintenanceWaitSeconds": 0}
+    for flags in ["--reuse-values", ""]:
+        assert "there is no authentication" in release.upgrade(flags)
+    release.await_pods(1)
+    assert clients.produce({"at": "kafka:9092"}) == "writes"
+    release.shell("helm uninstall kafka")
+    refused("may hold a cluster", release.upgrade)
 
 
 def renewal(release):
@@ -122,7 +171,7 @@ def previous_image(release):
     create_secrets()
     release.values |= SINGLE | {"image": {"tag": "our-build"}, "tls": SECURED["tls"]}
     for value in ["tag=0.1.0", "tag=v0.4", "tag=574ba19a", "shell=false"]:
-        assert '"command"' not in json.dumps(release.render(f"--set image.{value}"))
+        assert '"command"' not in json.dumps(release.render(f"--set allowInsecure=true,image.{value}"))
     release.shell(f"helm install kafka {PREVIOUS} --values values.yaml --set replicas=2")
     release.await_pods(2)
     assert "an image up to 0.4" in release.upgrade("--set replicas=2")
@@ -140,7 +189,7 @@ def previous_image(release):
 
 def protocol(release):
     create_secrets()
-    release.values |= SINGLE | {"replicas": 2, "maintenanceWaitSeconds": 0}
+    release.values |= SINGLE | INSECURE | {"replicas": 2, "maintenanceWaitSeconds": 0}
     release.upgrade()
     release.await_pods(2)
     release.fill("single", 1)
@@ -181,7 +230,7 @@ def storage(release):
 
 
 def argo(release):
-    release.values |= SINGLE | {"maintenanceWaitSeconds": 0}
+    release.values |= SINGLE | INSECURE | {"maintenanceWaitSeconds": 0}
     release.sync("--set replicas=2")
     release.await_pods(2)
     release.fill("single", 1)
@@ -204,7 +253,7 @@ def argo(release):
 
 def unguarded_apply(release):
     """A pod that is removed without a decommission blocks no later upgrade, and returns with its records."""
-    release.values |= SINGLE | {"maintenanceWaitSeconds": 0}
+    release.values |= SINGLE | INSECURE | {"maintenanceWaitSeconds": 0}
     release.apply(release.render("--set replicas=2 --no-hooks"))
     release.await_pods(2)
     release.fill("single", 1)
@@ -232,7 +281,7 @@ def namespace_apply(release):
     kinds = "statefulsets,jobs,services,configmaps,poddisruptionbudgets,networkpolicies"
     release.shell(f"kubectl create role deployer --verb '*' --resource {kinds}")
     release.shell("kubectl create rolebinding deployer --role deployer --user deployer")
-    release.values |= {"maintenanceWaitSeconds": 5}
+    release.values |= INSECURE | {"maintenanceWaitSeconds": 5}
     policy = release.render("--set scaleDown.admissionPolicy=true --show-only templates/admissionpolicy.yaml")
     refused("at the cluster scope", release.apply, policy, "--as deployer")
     apply(5)
@@ -260,7 +309,7 @@ def namespace_apply(release):
 
 def plain_apply(release):
     heading = "Make Kubernetes refuse a scale-down"
-    release.values |= SINGLE
+    release.values |= SINGLE | INSECURE
     release.follow(heading)
     release.apply(release.render("--set replicas=2"))
     release.await_pods(2)
@@ -293,9 +342,10 @@ def subchart(release):
     release.await_pods(1)
     release.fill("single", 1, flags="")
     depend_on()
-    assert [it["metadata"]["name"] for it in release.render() if it["kind"] == "StatefulSet"] == ["kafka"]
-    for deploy in [release.sync, release.upgrade]:
-        refused("with an empty one", deploy, "--set vltava.nameOverride=vltava")
+    insecure = "--set vltava.allowInsecure=true"
+    assert [it["metadata"]["name"] for it in release.render(insecure) if it["kind"] == "StatefulSet"] == ["kafka"]
+    refused("with an empty one", release.sync, f"{insecure},vltava.nameOverride=vltava")
+    refused("with an empty one", release.upgrade, "--set vltava.nameOverride=vltava")
     release.upgrade()
     release.await_pods(1)
     release.verify("single")
@@ -367,6 +417,7 @@ def features(release):
 
 def invalid_values(release):
     refused("violates PodSecurity", release.shell, "kubectl run unrestricted --image vltava --dry-run=server")
+    release.values |= INSECURE
     external = "external.enabled=true,external.allowInsecure=true"
     for values, message in [
         (external, "either domain or hosts"),
@@ -389,6 +440,8 @@ def invalid_values(release):
 
 ALL = [
     invalid_values,
+    generated_secrets,
+    open_installation,
     features,
     storage,
     argo,

@@ -52,6 +52,7 @@ helm-listener-key:
   helm:
     replicas: 1
     controllers: 1
+    allowInsecure: true
     tls: {existingSecret: kafka-tls}
     config:
       listener.name.client.ssl.keystore.key: ${directory:/etc/vltava/tls:tls.key}
@@ -64,7 +65,7 @@ helm-listener-key:
     data: /var/lib/vltava/data
 
 helm-four-nodes:
-  helm: {replicas: 4, rack: {names: [a, b, c, a]}}
+  helm: {replicas: 4, allowInsecure: true, rack: {names: [a, b, c, a]}}
   clients: {anonymous: {at: "kafka:9092"}}
   steps:
     - stop: 2

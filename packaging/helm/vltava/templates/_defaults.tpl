@@ -5,6 +5,7 @@
 {{- $_ := set $.Values $key (mergeOverwrite $default (get $.Values $key | default dict)) }}
 {{- end }}
 {{- end }}
+{{- include "vltava.secureByDefault" . }}
 {{- end }}
 
 {{- define "vltava.addedValues" -}}

@@ -88,6 +88,9 @@
 {{- fail (print "volumes cannot shrink; storage.size must be at least " .) }}
 {{- end }}
 {{- end }}
+{{- with .Values.generated.obstacle }}
+{{- fail (print . ". Set auth.existingSecret and tls.existingSecret (docs/containers.md), or allowInsecure=true for a cluster without authentication") }}
+{{- end }}
 {{- end }}
 
 {{- define "vltava.validateExternal" -}}

@@ -2,15 +2,7 @@
 {{- $name := include "vltava.fullname" . }}
 {{- $options := .Values.tls.certManager }}
 {{- if $options.issuerRef }}
-{{- $service := print $name "." .Release.Namespace }}
-{{- $names := list $name $service (print $service ".svc") (print $service ".svc." .Values.clusterDomain) (print "*." (include "vltava.domain" .)) }}
-{{- $addresses := list }}
-{{- if .Values.external.enabled }}
-{{- with .Values.external.domain }}{{ $names = append $names (print "*." .) }}{{ end }}
-{{- range .Values.external.hosts }}
-{{- if regexMatch "^[0-9.]+$" . }}{{ $addresses = append $addresses . }}{{ else }}{{ $names = append $names . }}{{ end }}
-{{- end }}
-{{- end }}
+{{- $hosts := include "vltava.certificateHosts" . | fromJson }}
 apiVersion: cert-manager.io/v1
 kind: Certificate
 metadata:
@@ -21,9 +13,9 @@ spec:
   secretName: {{ include "vltava.tlsSecret" . }}
   issuerRef: {{ toJson $options.issuerRef }}
   commonName: {{ $name }}
-  dnsNames: {{ concat $names ($options.dnsNames | default list) | uniq | toJson }}
-  {{- with $addresses }}
-  ipAddresses: {{ uniq . | toJson }}
+  dnsNames: {{ concat $hosts.names ($options.dnsNames | default list) | uniq | toJson }}
+  {{- with $hosts.addresses }}
+  ipAddresses: {{ toJson . }}
   {{- end }}
   # The nodes also present it to each other.
   usages: [digital signature, server auth, client auth]
