@@ -92,6 +92,8 @@ Exit codes:
 }
 
 fn main() -> ExitCode {
+    server::config::hide_secret_arguments();
+    server::disk::keep_new_files_private();
     java_options::export_krb5_config();
     vltava_client::sources::SystemProperties::of_process().use_for_tls();
     let words: Vec<String> = std::env::args_os().map(|word| word.to_string_lossy().into_owned()).collect();

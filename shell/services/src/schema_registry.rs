@@ -72,8 +72,10 @@ impl Hosted {
         self.node.running.get_or_init(|| (server.view(), server.addresses().to_vec()));
         server.spawn(check_replicas(self.registry, server.view(), self.node.listeners[self.node.inter_broker].clone()));
         match self.port?.and_then(Port::open) {
-            Ok((endpoint, url)) => {
-                server.spawn(self.front?.serve_with_hosts(endpoint, self.browser_hosts));
+            Ok((endpoints, url)) => {
+                for endpoint in endpoints {
+                    server.spawn(self.front.clone()?.serve_with_hosts(endpoint, self.browser_hosts.clone()));
+                }
                 Some(format!("schema registry: {url}"))
             }
             Err(why) => {
@@ -102,16 +104,19 @@ impl Port {
         Ok(Port { has_tls: config.listeners[api.listener].protocol.is_tls(), api, socket, listener })
     }
 
-    /// Returns the endpoint and its URL.
-    fn open(self) -> Result<(Endpoint, String), String> {
-        let Port { api: RegistryApi { address, connections_max, idle_max, .. }, socket, listener, has_tls } = self;
+    /// Returns an endpoint for each socket, and the URL.
+    fn open(self) -> Result<(Vec<Endpoint>, String), String> {
+        let Port { api, socket, listener, has_tls } = self;
+        let RegistryApi { address, is_set, connections_max, idle_max, .. } = api;
         let listener = listener.map_or_else(|| socket.bind(), Ok);
         let listener = listener.map_err(|why| format!("{why}; set vltava.schema.registry.listen"))?;
         let bound = listener.local_addr().map_err(|error| error.to_string())?;
         // A certificate is more likely to have the configured name than its address.
         let host = if bound.ip().is_unspecified() { Ipv4Addr::LOCALHOST.to_string() } else { address.host.clone() };
         let url = format!("{}://{}", if has_tls { "https" } else { "http" }, Address { host, port: bound.port() });
-        Ok((Endpoint { listener, host_name: address.host, connections_max, idle_max }, url))
+        let second = if is_set { None } else { socket.bind_ipv6_loopback(bound.port()) };
+        let endpoint = |listener| Endpoint { listener, host_name: address.host.clone(), connections_max, idle_max };
+        Ok(([listener].into_iter().chain(second).map(endpoint).collect(), url))
     }
 }
 

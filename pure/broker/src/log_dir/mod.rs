@@ -28,6 +28,7 @@
 //! | `.lock` | Locked while a node uses the directory |
 //! | `__cluster_metadata-0/`, `.vltava_catching_up`, `.vltava_reserve` | See the `quorum` crate |
 //! | `bootstrap.checkpoint`, `.vltava_bootstrap.properties` | The initial metadata, from `kafka-storage format` |
+//! | `.vltava_loopback` | Empty, in each directory. Without an address in its settings, the node listens on loopback |
 //! | `.vltava_joined.properties` | The addresses through which the node joined a restored cluster |
 //! | `.vltava_zookeeper_metadata`, also with `.old` | A copy of the metadata that reveals a restored ZooKeeper |
 

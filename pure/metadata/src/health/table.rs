@@ -153,6 +153,13 @@ const CONFIGURATION: &[Code] = &[
     warning("readable_secret")
         .means("At startup, every user of the machine could read this password or key.")
         .remedy("Restrict the file and restart. Consider [rotating the secret](security.md#rotate-secrets)."),
+    warning("unauthenticated_listener")
+        .means(
+            "At startup, a listener or the schema registry was on an address other than loopback, and required neither \
+             SASL nor a client certificate.",
+        )
+        .remedy("[Secure the node](security.md), or listen on `127.0.0.1`.")
+        .names(Names::Nothing),
     warning("unenforced_acls")
         .means("At startup, the cluster had ACLs and this node had no authorizer.")
         .remedy("Set `authorizer.class.name`.")

@@ -9,9 +9,14 @@ use std::path::PathBuf;
 use terminal::error::CliError;
 use terminal::output::{joined, write_out};
 
+const LOOPBACK_HINT: &str = "only this machine can connect. To accept others, run `vltava secure --listen :9092 \
+    --host NAME`, or without authentication start with --listen :9092 (listeners=PLAINTEXT://:9092)";
+
 /// Run a broker or controller.
 ///
-/// Without options, it starts a single-node cluster on port 9092.
+/// Without options, it starts a single-node cluster on port 9092 that only this machine can reach. It listens on all
+/// interfaces instead if --voters, --join, --peer-listen, advertised.listeners or zookeeper.connect names an address,
+/// in a container image, and on a data directory that Kafka or Vltava 0.5 created.
 ///
 /// Settings have Kafka's names. In increasing order of precedence, they come from --config, the environment
 /// (VLTAVA_LOG_RETENTION_MS sets log.retention.ms), the flags below, and --set. Only --join overrides --set.
@@ -40,7 +45,7 @@ pub struct NodeFlags {
     /// The id of this node (node.id) [default: 1]
     #[arg(long, value_name = "ID")]
     node_id: Option<i32>,
-    /// The client listener (listeners) [default: port 9092 on all interfaces]
+    /// The client listener (listeners) [default: port 9092, on loopback for a new node]
     #[arg(long, value_name = "HOST:PORT")]
     listen: Option<String>,
     /// A separate controller listener for other nodes (listeners)
@@ -76,6 +81,7 @@ impl NodeFlags {
             node_id: self.node_id,
             listen: self.listen.clone(),
             peer_listen: self.peer_listen.clone(),
+            has_host: false,
             voters: self.voters.clone(),
             join: self.join.clone(),
             data_dir: self.data_dir.clone(),
@@ -106,6 +112,7 @@ impl Serve {
         if std::env::var_os("VLTAVA_IMAGE_DATA_DIR").is_some() {
             log_container_only_ports(&config);
         }
+        let has_loopback_default = config.has_loopback_default;
         let (server, announcements) =
             services::start(config, manifest, env!("CARGO_PKG_VERSION")).map_err(CliError::failed)?;
         let notify_systemd = super::systemd::report_startup(&server);
@@ -117,6 +124,9 @@ impl Serve {
             }
             if let Some(line) = announcements.registry {
                 let _ = writeln!(std::io::stdout(), "{line}");
+            }
+            if has_loopback_default {
+                let _ = writeln!(std::io::stdout(), "{LOOPBACK_HINT}");
             }
         };
         server.run(ready).map_err(CliError::failed)

@@ -34,7 +34,10 @@ pub(super) fn findings(evidence: &Evidence) -> Vec<Finding> {
     }
     let probes = evidence.bootstrap.iter().chain(evidence.brokers.values());
     let open = BTreeSet::from_iter(probes.filter(|it| it.failure.is_none() && !it.is_loopback()).map(Probe::address));
-    if evidence.is_plaintext && !open.is_empty() {
+    // Kafka and earlier releases do not report it themselves.
+    let nodes = evidence.cluster.iter().flat_map(|cluster| cluster.nodes.values());
+    let is_reported = nodes.flat_map(|node| node.issues.iter().flatten()).any(|it| it.is("unauthenticated_listener"));
+    if evidence.is_plaintext && !open.is_empty() && !is_reported {
         let what = "the listener accepts unauthenticated clients";
         let fix = "enable TLS and authentication with `vltava secure`, or restrict access with a firewall";
         found.push(Finding::new(NOTE, Vec::from_iter(open).join(", "), what).fix(fix));

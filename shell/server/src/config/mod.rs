@@ -13,9 +13,11 @@ mod host_name;
 mod image;
 mod listener_variables;
 mod listeners;
+pub(crate) mod loopback;
 mod quorum;
 pub mod review;
 mod schema_registry;
+mod secret_arguments;
 mod secret_files;
 mod security;
 mod sources;
@@ -32,6 +34,7 @@ pub use dynamic::{DynamicSecurity, DynamicSecurity as Doors, limits};
 pub use enforcement::has_authorizer;
 pub use image::stands_for_variables;
 pub use schema_registry::{RegistryApi, SchemaRegistry};
+pub use secret_arguments::hide_secret_arguments;
 pub use security::{ListenerAccess, ListenerAccess as Door};
 pub use storage::StorageConfig;
 pub use zookeeper::ZooKeeper;
@@ -62,6 +65,8 @@ pub struct Options {
     pub node_id: Option<i32>,
     pub listen: Option<String>,
     pub peer_listen: Option<String>,
+    /// Another option names a host for clients, so `listeners` defaults to all interfaces.
+    pub has_host: bool,
     pub voters: Option<String>,
     pub join: Option<String>,
     pub data_dir: Option<PathBuf>,
@@ -75,6 +80,8 @@ pub struct Options {
 pub struct Config {
     pub settings: Settings,
     pub listeners: Vec<Listener>,
+    /// The only listener is the default one on 127.0.0.1, which also accepts connections on ::1.
+    pub has_loopback_default: bool,
     /// The separate controller listener, if there is one.
     pub peer: Option<Listener>,
     /// The initial voters of a new cluster.
@@ -172,8 +179,6 @@ impl Config {
 
     /// Reads and validates all sources. Each error names the setting or its source.
     pub fn read(options: &Options, environment: &[(String, String)]) -> Result<Config, Vec<String>> {
-        let is_container =
-            environment.iter().any(|(name, _)| name == "VLTAVA_KAFKA_ENV" || name == "VLTAVA_IMAGE_DATA_DIR");
         let image = image::translate(options, environment).map_err(|problem| vec![problem])?;
         let environment = image.environment.as_slice();
         let sources::Gathered { settings: mut given, of_listeners, providers, foreign, zookeeper, file } =
@@ -181,7 +186,7 @@ impl Config {
         let displaced = directories::displace_defaults(&mut given, environment);
         image::drop_outdated_defaults(&mut given);
         let replaced = unused::replaced_from_outside(&file, &given);
-        let settings = settings(given, environment, zookeeper.is_some())?;
+        let settings = settings(given, options, environment, zookeeper.is_some())?;
         let settings = settings.with_listener_values(of_listeners.values());
         let mut notes: Vec<String> =
             unused::inactive(&settings, &foreign, |_| true).into_iter().chain(replaced).collect();
@@ -251,6 +256,7 @@ impl Config {
         directories::refuse_abandoning(&displaced, &data_dirs).map_err(|problem| vec![problem])?;
         let mut config = Config {
             listeners,
+            has_loopback_default: loopback::is_default(&settings, options),
             peer,
             voters,
             join,
@@ -285,7 +291,7 @@ impl Config {
         };
         config.warn(unused::repeated(&file));
         // A container has no other users, and Kubernetes mounts secrets with mode 0644.
-        if let Some(path) = options.config.as_ref().filter(|_| !is_container) {
+        if let Some(path) = options.config.as_ref().filter(|_| !is_container(environment)) {
             config.warn(secret_files::readable(path, &file));
         }
         Ok(config)
@@ -322,9 +328,14 @@ impl Config {
     }
 }
 
+fn is_container(environment: &[(String, String)]) -> bool {
+    environment.iter().any(|(name, _)| name == "VLTAVA_KAFKA_ENV" || name == "VLTAVA_IMAGE_DATA_DIR")
+}
+
 /// The settings, completed with what the data directory and the host contribute. Fails if the listeners are inconsistent.
 fn settings(
     mut given: Vec<sources::RawSetting>,
+    options: &Options,
     environment: &[(String, String)],
     has_zookeeper: bool,
 ) -> Result<Settings, Vec<String>> {
@@ -333,6 +344,10 @@ fn settings(
     bootstrap::complete(&mut given, &directories).map_err(|problem| vec![problem])?;
     if has_zookeeper {
         bootstrap::keep_generated_broker_id(&mut given, &directories);
+    }
+    // Other brokers find a node through ZooKeeper, and a container's published port does not arrive on loopback.
+    if !has_zookeeper && !is_container(environment) {
+        loopback::set_default(&mut given, options, &directories);
     }
     for given in &mut given {
         match given.name.as_str() {

@@ -36,7 +36,7 @@ impl StorageConfig {
             sources::gather(is_relevant, options, image.settings, environment)?;
         let displaced = directories::displace_defaults(&mut given, environment);
         image::drop_outdated_defaults(&mut given);
-        let settings = super::settings(given, environment, zookeeper.is_some())?;
+        let settings = super::settings(given, options, environment, zookeeper.is_some())?;
         let (data_dirs, _) = directories::data_dirs(&settings, environment).map_err(|problem| vec![problem])?;
         directories::refuse_abandoning(&displaced, &data_dirs).map_err(|problem| vec![problem])?;
         Ok(StorageConfig { settings, data_dirs })

@@ -27,6 +27,12 @@ impl Socket {
         let bound = listener::bind(&self.address.host, self.address.port, self.options);
         bound.map_err(|error| format!("cannot listen on {}: {error}", self.address))
     }
+
+    /// A second socket for a service that is on this port of 127.0.0.1 by default. `None` without IPv6.
+    #[must_use]
+    pub fn bind_ipv6_loopback(&self, port: u16) -> Option<TcpListener> {
+        listener::bind_ipv6_loopback(port, self.options)
+    }
 }
 
 /// Counts a connection against the open file limit until the result is dropped. `None` if the limit is reached.

@@ -61,6 +61,7 @@ impl Sources {
 /// The bound HTTP socket and its security settings.
 pub struct Endpoint {
     pub listener: TcpListener,
+    ipv6_loopback: Option<TcpListener>,
     tls: Option<Arc<tls::Server>>,
     password: Option<Secret>,
     /// Further routes, and the addresses of the listeners to build them with.
@@ -72,7 +73,10 @@ pub fn bind(config: &Config) -> Result<Option<Endpoint>, String> {
     let Some(http) = &config.http else { return Ok(None) };
     match listener::bind(&http.address.host, http.address.port, config.sockets) {
         Ok(listener) => {
-            Ok(Some(Endpoint { listener, tls: http.tls.clone(), password: http.password.clone(), extension: None }))
+            let loopback = listener.local_addr().ok().filter(|_| config.has_loopback_default && !http.is_set);
+            let ipv6_loopback = loopback.and_then(|at| listener::bind_ipv6_loopback(at.port(), config.sockets));
+            let (tls, password) = (http.tls.clone(), http.password.clone());
+            Ok(Some(Endpoint { listener, ipv6_loopback, tls, password, extension: None }))
         }
         Err(error) if http.is_set => Err(format!("vltava.http.listen: cannot listen on {}: {error}", http.address)),
         Err(error) => {
@@ -87,7 +91,7 @@ pub fn bind(config: &Config) -> Result<Option<Endpoint>, String> {
 
 /// Serves for as long as the process runs.
 pub async fn serve(at: Endpoint, sources: Arc<Sources>) {
-    let Endpoint { listener, tls, password, extension } = at;
+    let Endpoint { listener, ipv6_loopback, tls, password, extension } = at;
     let more = extension.map_or_else(Router::new, |(build, addresses)| build(&addresses, sources.view.clone()));
     let budget = sources.view.budget().clone();
     let node = [(NODE_ID_HEADER, sources.node.to_string())];
@@ -100,7 +104,9 @@ pub async fn serve(at: Endpoint, sources: Arc<Sources>) {
         .layer(from_fn_with_state(HttpMemory::new(budget.clone()), http_memory::charge))
         .route("/metrics", get(metrics_page::serve).with_state(sources))
         .layer(from_fn_with_state(password, guard));
-    if let Err(error) = extension::serve(listener, tls, Some(budget), router).await {
+    let sockets = [listener].into_iter().chain(ipv6_loopback);
+    let servers = sockets.map(|socket| extension::serve(socket, tls.clone(), Some(budget.clone()), router.clone()));
+    if let Err(error) = futures_util::future::try_join_all(servers).await {
         tracing::error!("the HTTP server for /metrics and /health failed: {error}");
     }
 }

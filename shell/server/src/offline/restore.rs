@@ -1,6 +1,6 @@
 //! Runs a restore against the configured bucket and the directories of a new node.
 
-use crate::config::{Address, Config};
+use crate::config::{Address, Config, loopback};
 use crate::network::discovery;
 use crate::remote::{Location, ObjectBucket};
 use crate::runtime::clock::Clock;
@@ -86,7 +86,8 @@ pub fn apply(
     let (disk, rng) = (disks.first().ok_or("log.dirs is empty")?, &mut rng()?);
     restore.apply((disk, node), reports, mode, Clock::start().now(), rng)?;
     match mode {
-        Mode::Replace => Ok(()),
-        Mode::ReadOnly => broker::origin::begin_rehearsal(disk, &restore.cluster_id, rng),
+        Mode::Replace => {}
+        Mode::ReadOnly => broker::origin::begin_rehearsal(disk, &restore.cluster_id, rng)?,
     }
+    loopback::mark_created(config, &disks)
 }

@@ -1,12 +1,14 @@
 //! Operating system specifics. Each Linux function has a portable fallback with the same signature, so other modules
 //! need no conditional compilation.
 
+mod arguments;
 pub(crate) mod descriptors;
 #[cfg(target_os = "linux")]
 mod ktls;
 #[cfg(target_os = "linux")]
 mod linux;
 mod memory;
+pub use arguments::rewrite_arguments;
 #[cfg(target_os = "linux")]
 pub use ktls::*;
 #[cfg(target_os = "linux")]

@@ -2,7 +2,7 @@
 
 use crate::config::Config;
 use crate::network::connection_limits::ConnectionLimiter;
-use crate::network::listener::Placement;
+use crate::network::listener::{Placement, bind_ipv6_loopback};
 use crate::observability::diagnostics;
 use crate::observability::extension::{Extension, NodeView};
 use crate::observability::http;
@@ -111,7 +111,9 @@ impl Server {
             audit,
             job_pools: crate::runtime::shard::SharedPools::new(view.budget().clone()),
         };
-        let mut frontend = Some(Frontend { listeners, placement, signals: config.signals });
+        let loopback = addresses.first().filter(|_| config.has_loopback_default);
+        let ipv6_loopback = loopback.and_then(|address| bind_ipv6_loopback(address.port(), config.sockets));
+        let mut frontend = Some(Frontend { listeners, ipv6_loopback, placement, signals: config.signals });
         let (sender, events) = threads::channel();
         let background = BackgroundThread {
             sources: http::Sources::new(prepared.node, view.clone(), resources.connections.clone()),

@@ -23,6 +23,8 @@ pub(super) enum Event {
 /// The listeners and signal handling, which only the first shard's thread has.
 pub(super) struct Frontend {
     pub listeners: Vec<TcpListener>,
+    /// A second socket of the first listener.
+    pub ipv6_loopback: Option<TcpListener>,
     pub placement: Placement,
     pub signals: bool,
 }
@@ -54,8 +56,10 @@ impl ShardThread {
         let driver = ShardDriver::new(self.me, self.resources);
         if let Some(frontend) = self.frontend {
             let acceptor = Acceptor::new(driver.clone(), frontend.placement);
-            for (at, listener) in frontend.listeners.into_iter().enumerate() {
-                tokio::task::spawn_local(acceptor.clone().run(listener, at));
+            let addresses = Vec::from_iter(frontend.listeners.iter().map(|listener| listener.local_addr().ok()));
+            let second = frontend.ipv6_loopback.map(|listener| (0, listener));
+            for (at, listener) in frontend.listeners.into_iter().enumerate().chain(second) {
+                tokio::task::spawn_local(acceptor.clone().run(listener, at, addresses[at]));
             }
             if frontend.signals {
                 tokio::task::spawn_local(watch_signals(self.events));

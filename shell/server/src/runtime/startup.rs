@@ -1,7 +1,7 @@
 //! Prepares a node before its threads start: binds the listeners, locks the log directories, finds the cluster and
 //! builds the shards.
 
-use crate::config::{Address, Config, Listener};
+use crate::config::{Address, Config, Listener, loopback};
 use crate::network::discovery;
 use crate::network::former_cluster;
 use crate::network::founding;
@@ -16,13 +16,14 @@ use crate::runtime::budget;
 use crate::runtime::clock::Clock;
 use crate::runtime::restored::Restored;
 use crate::security::downgrade::{DowngradeGuard, last_metadata, unenforced_acls};
-use crate::storage::disk::{DirectoryLock, LOCK, LocalDisk, Root, Unclaimed};
+use crate::security::exposure;
+use crate::storage::disk::{DirectoryLock, LOCK, LocalDisk, Root, Unclaimed, modes};
 use crate::storage::{mounts, write_back};
 use crate::zookeeper::metadata_store;
 use broker::founding::{FORMATTED, backed_up_cluster_id};
 use broker::log::Disk;
 use broker::remote::{Bucket, rehearsal};
-use broker::types::{NodeId, Now, SecurityProtocol, Text};
+use broker::types::{NodeId, Now, Text};
 use broker::{LogFields, Shard};
 use std::io::ErrorKind;
 use std::net::{SocketAddr, TcpListener};
@@ -125,13 +126,13 @@ pub(super) fn prepare(config: &mut Config) -> Result<Prepared, String> {
     };
     let layout = broker::remote::Layout::within(budget.portion(broker::types::memory::Pool::Bucket));
     let storage = bucket.clone().map(|bucket| broker::remote::Storage::new(bucket, layout));
-    let mut booted =
-        broker::boot_with_budget(start, storage, Arc::clone(&budget)).map_err(|error| error.to_string())?;
+    loopback::mark(config, &present)?;
+    let booted = broker::boot_with_budget(start, storage, Arc::clone(&budget));
+    let mut booted = booted.inspect_err(|_| loopback::unmark_unused(&present)).map_err(|error| error.to_string())?;
     mounts::remember(config);
+    config.warn(exposure::warning(config, addresses.iter().copied().chain(peer)));
     booted.shards[0].set_configuration_warnings(config.warnings.clone());
-    let exposed =
-        config.listeners.iter().zip(&addresses).filter_map(|(listener, at)| unauthenticated_warning(listener, *at));
-    for note in config.notes.iter().cloned().chain(exposed) {
+    for note in &config.notes {
         tracing::warn!("{note}");
     }
     for (level, text) in booted.notes {
@@ -216,8 +217,10 @@ fn open_bucket(
         }
     }
     location.create_directory()?;
+    let is_read_only = config.settings.get(setting!(broker::remote_storage::READ_ONLY));
+    location.directory().filter(|_| !is_read_only).into_iter().for_each(modes::close_to_others);
     let bucket = Arc::new(ObjectBucket::open(location)?);
-    remote::check_access(&bucket, is_new, config.settings.get(setting!(broker::remote_storage::READ_ONLY)))?;
+    remote::check_access(&bucket, is_new, is_read_only)?;
     Ok(bucket)
 }
 
@@ -291,7 +294,7 @@ fn locked_directory(config: &Config) -> Option<String> {
 /// Locks a log directory. Only a lock held by another process is an error: the broker handles failed directories.
 fn claim(path: &Path) -> Result<Result<LocalDisk, broker::Missing>, String> {
     match LocalDisk::claim(path) {
-        Ok(disk) => Ok(Ok(disk.with_private_metadata())),
+        Ok(disk) => Ok(Ok(disk.made_private())),
         Err(Unclaimed::Taken(reason)) => Err(format!("{reason}; stop it, or choose another --data-dir")),
         Err(Unclaimed::Unusable(reason)) => {
             // The canonical path that the directory would have if it existed.
@@ -345,46 +348,13 @@ fn secret() -> Result<Vec<u8>, String> {
     Ok(secret)
 }
 
-/// A warning if the listener accepts unauthenticated clients from other hosts.
-fn unauthenticated_warning(listener: &Listener, at: SocketAddr) -> Option<String> {
-    if at.ip().is_loopback() {
-        return None;
-    }
-    if listener.door.is_ajar {
-        return Some(format!(
-            "the listener on {at} accepts unauthenticated clients until vltava.security.optional is removed"
-        ));
-    }
-    (listener.protocol == SecurityProtocol::Plaintext).then(|| {
-        format!(
-            "the listener on {at} accepts unauthenticated clients; run `vltava secure` to set up TLS and \
-             authentication"
-        )
-    })
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::config::ListenerAccess;
 
     #[test]
     fn a_small_container_on_a_large_machine_gets_few_shards() {
         let shapes = [(64, 64), (64, 512), (64, 32_768), (1, 32_768)];
         assert_eq!(shapes.map(|(cores, mib)| default_shards(cores, mib << 20)), [2, 4, 64, 1]);
-    }
-
-    #[test]
-    fn warns_about_remotely_reachable_plaintext_listeners() {
-        let address = Address { host: String::new(), port: 0 };
-        let warns = |protocol, at: &str| {
-            let listener =
-                Listener { name: String::new(), address: address.clone(), protocol, door: ListenerAccess::default() };
-            unauthenticated_warning(&listener, at.parse().expect("an address")).is_some()
-        };
-        assert!(warns(SecurityProtocol::Plaintext, "0.0.0.0:9092"));
-        assert!(warns(SecurityProtocol::Plaintext, "[2001:db8::1]:9092"));
-        assert!(!warns(SecurityProtocol::Plaintext, "127.0.0.1:9092"));
-        assert!(!warns(SecurityProtocol::SaslSsl, "0.0.0.0:9092"));
     }
 }

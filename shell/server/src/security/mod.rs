@@ -2,5 +2,6 @@
 
 pub(crate) mod audit;
 pub(crate) mod downgrade;
+pub(crate) mod exposure;
 pub(crate) mod oauth;
 pub(crate) mod tls;

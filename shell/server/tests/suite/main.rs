@@ -2,6 +2,7 @@
 
 mod disk;
 mod hostile;
+mod loopback;
 mod settings;
 mod starts;
 mod tls;

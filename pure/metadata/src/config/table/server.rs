@@ -37,9 +37,10 @@ pub const TABLE: &[Definition] = &[
     int("fetch.purgatory.purge.interval.requests", "1000").inactive(PURGATORY),
     int("kafka.metrics.polling.interval.secs", "10").at_least(1).inactive(JVM),
     list("kafka.metrics.reporters", "").inactive(REPORTERS),
-    list("listeners", "PLAINTEXT://:9092")
-        .needs_element()
-        .doc("Addresses to listen on, as NAME://host:port. An empty host means all interfaces."),
+    list("listeners", "PLAINTEXT://:9092").needs_element().doc(
+        "Addresses to listen on, as NAME://host:port. An empty host means all interfaces. Unlike in Kafka, a new node \
+             defaults to loopback until another setting names an address.",
+    ),
     int("max.connection.creation.rate", "2147483647")
         .at_least(0)
         .cluster_wide()

@@ -29,7 +29,7 @@ use terminal::output::{shell_words, write_out};
 ///
 /// The first --host is advertised on every listener with a wildcard address. If no listener advertises it yet, it is
 /// also advertised on the first listener besides the inter-broker one. The HTTP port is bound to loopback, unless
-/// vltava.http.listen is set.
+/// vltava.http.listen is set. A new node without `listeners` leaves loopback only with --host or --install-dir.
 #[derive(Debug, Args)]
 #[command(
     args_conflicts_with_subcommands = true,
@@ -94,7 +94,8 @@ impl Secure {
         if let Some(Action::Rotate(rotate)) = self.action {
             return rotate.run();
         }
-        let options = self.node.options();
+        // The directories of a node on another machine do not show where it listens.
+        let options = Options { has_host: !self.hosts.is_empty() || self.install_dir.is_some(), ..self.node.options() };
         let config = read_config(&options)?;
         let directory = Directory(std::path::absolute(&self.to)?);
         self.check(&config, &directory)?;

@@ -12,6 +12,7 @@ mod bundle;
 mod configuration;
 mod connection;
 mod console;
+mod defaults;
 mod enforcement;
 mod java_options;
 mod manual;

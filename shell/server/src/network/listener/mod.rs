@@ -49,6 +49,16 @@ pub fn bind(host: &str, port: u16, options: SocketOptions) -> io::Result<TcpList
     Err(last)
 }
 
+/// A second socket, on ::1 and the port of one on 127.0.0.1, because `localhost` may resolve to either. `None` without IPv6.
+pub fn bind_ipv6_loopback(port: u16, options: SocketOptions) -> Option<TcpListener> {
+    let address = SocketAddr::from((Ipv6Addr::LOCALHOST, port));
+    let bound = bind_to(address, options);
+    if bound.as_ref().is_err_and(|error| error.kind() == io::ErrorKind::AddrInUse) {
+        tracing::warn!("another process listens on {address}, and clients of `localhost` may reach it; use 127.0.0.1");
+    }
+    bound.ok()
+}
+
 fn bind_to(address: SocketAddr, options: SocketOptions) -> io::Result<TcpListener> {
     let socket = if address.is_ipv4() { TcpSocket::new_v4()? } else { TcpSocket::new_v6()? };
     socket.set_reuseaddr(true)?;
@@ -128,13 +138,13 @@ impl Acceptor {
         Rc::new(Acceptor { driver, placement, next_id: Cell::new(0), log_limiter: RefCell::default() })
     }
 
-    /// Accepts connections for as long as the process runs.
-    pub async fn run(self: Rc<Acceptor>, listener: TcpListener, number: usize) {
+    /// Accepts connections for as long as the process runs. The broker identifies the listener by `address`.
+    pub async fn run(self: Rc<Acceptor>, listener: TcpListener, number: usize, address: Option<SocketAddr>) {
         let listener = match tokio::net::TcpListener::from_std(listener) {
             Ok(listener) => listener,
             Err(error) => return tracing::error!("cannot accept connections: {error}"),
         };
-        let bound = listener.local_addr().ok().filter(|address| !address.ip().is_unspecified());
+        let bound = address.filter(|address| !address.ip().is_unspecified());
         let connections = &self.driver.resources.connections;
         let (endpoint, mut window) = (self.driver.resources.doors.endpoint(number), RateWindow::default());
         connections.note_blocked(&endpoint, Duration::ZERO);

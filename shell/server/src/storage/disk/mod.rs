@@ -3,6 +3,7 @@
 pub(crate) mod modes;
 mod root;
 
+pub use modes::keep_new_files_private;
 pub(crate) use root::Root;
 
 use crate::platform;
@@ -50,6 +51,7 @@ impl LocalDisk {
         let unusable = |what: &str, error: io::Error| {
             Unclaimed::Unusable(format!("cannot {what} the data directory {shown}: {error}"))
         };
+        modes::follow_shared_directory(root);
         std::fs::create_dir_all(root).map_err(|error| unusable("create", error))?;
         let root = Arc::new(Root::open(root).map_err(|error| unusable("use", error))?);
         let lock = lock(root.path())?;
@@ -68,8 +70,9 @@ impl LocalDisk {
         self.inner.root.clone()
     }
 
-    /// Restricts the metadata that Kafka or an earlier release left readable for all users.
-    pub(crate) fn with_private_metadata(self) -> LocalDisk {
+    /// Restricts the directory and the metadata, if Kafka or an earlier release left them readable for all users.
+    pub(crate) fn made_private(self) -> LocalDisk {
+        modes::close_to_others(self.root());
         for name in self.list("").iter().flatten().filter(|name| modes::holds_secrets(name)) {
             modes::restrict(&self.full(name));
         }

@@ -1,12 +1,56 @@
-//! File modes of the files that hold credentials or audit events.
+//! Who may read the files that this process writes.
+//!
+//! The umask makes every new file private, also those that libraries create. The group keeps its access where an operator has
+//! asked for that: with a umask that excludes all other users, such as 027, or with a setgid directory, such as a volume with
+//! Kubernetes' `fsGroup`. Files with credentials or audit events are private even then.
 
+use rustix::fs::Mode;
+use rustix::process::{geteuid, umask};
 use std::fs::{self, Permissions};
-use std::os::unix::fs::PermissionsExt;
+use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::path::Path;
+use std::sync::OnceLock;
+
+/// Unset in a process that embeds the server, whose umask is not ours to change.
+static INHERITED_UMASK: OnceLock<Mode> = OnceLock::new();
 
 /// The name prefixes of the metadata log and its copies in a log directory.
 const METADATA: [&str; 4] =
     [".vltava_bootstrap", "__cluster_metadata", ".vltava_zookeeper_metadata", "bootstrap.checkpoint"];
+
+/// Sets the process's umask. Call it before anything is written.
+pub fn keep_new_files_private() {
+    let private = Mode::RWXG | Mode::RWXO;
+    let inherited = *INHERITED_UMASK.get_or_init(|| umask(private));
+    umask(if inherited.contains(Mode::RWXO) { inherited } else { inherited | private });
+}
+
+/// Gives the group what the inherited umask allows, if this directory is shared with it, or will be created in one that is.
+pub fn follow_shared_directory(path: &Path) {
+    const SETGID_AND_GROUP_READ: u32 = 0o2040;
+    let nearest = std::path::absolute(path).ok().and_then(|path| path.ancestors().find_map(|it| it.metadata().ok()));
+    if let Some(inherited) = INHERITED_UMASK.get()
+        && nearest.is_some_and(|it| it.mode() & SETGID_AND_GROUP_READ == SETGID_AND_GROUP_READ)
+    {
+        umask(*inherited | Mode::RWXO);
+    }
+}
+
+/// Denies other users an existing directory, and with it all its files, whatever their number and modes.
+///
+/// The group's access stays: a backup may rely on it, and the kubelet would otherwise rewrite the modes of a whole volume. A
+/// directory that everyone may write to, or that belongs to another user, is set up for several user ids and stays too.
+pub fn close_to_others(path: &Path) {
+    let Some(found) = fs::metadata(path).ok().filter(|found| found.uid() == geteuid().as_raw()) else { return };
+    if found.mode() & 0o005 == 0 || found.mode() & 0o002 != 0 {
+        return;
+    }
+    let shown = path.display();
+    match fs::set_permissions(path, Permissions::from_mode(found.mode() & 0o7770)) {
+        Ok(()) => tracing::info!("{shown} was accessible to all users, and now is only to its owner and group"),
+        Err(error) => tracing::warn!("{shown} is accessible to all users: {error}; run `chmod o=` on it"),
+    }
+}
 
 /// The mode bits that a new file or directory may have, by its path in the log directory. Files with secrets thus get
 /// 0600, and their directories 0700.

@@ -9,10 +9,11 @@ use std::time::{Duration, Instant};
 use vltava_process::HTTP_OFFSET;
 
 /// Health warnings that the test machine, the load, a restore or the drills' settings cause.
-const TOLERATED: [&str; 7] = [
+const TOLERATED: [&str; 8] = [
     "overridden_setting:",
     "unused_setting:",
     "readable_secret:",
+    "unauthenticated_listener:",
     "slow_disk:",
     "congested_disk:",
     "stranger:",
