@@ -1,6 +1,7 @@
 //! One partition's log: segments, indexes, producer state, leader epochs, recovery, retention and compaction, over
 //! `Disk`. Knows nothing of replicas, requests or connections.
 
+mod arrivals;
 pub mod checkpoint;
 mod cleaner;
 mod compat;
@@ -23,6 +24,7 @@ mod segment;
 mod state;
 mod write;
 
+pub use arrivals::{Arrival, Arrivals};
 pub use cleaner::{CleanJob, CleanMemory, CleanProgress, Cleaned, Compaction};
 #[expect(deprecated, reason = "it stays exported for existing callers")]
 pub use compat::DELETED_FOLDER;

@@ -1,6 +1,7 @@
 //! The state of one partition's log: segments, start and end offsets, producers and leader epochs. The replica calls it
 //! on the shard's thread; blocking work is returned as a `Job`.
 
+use crate::arrivals::ArrivalState;
 use crate::discard::Gate;
 use crate::epochs::{Epochs, KnownEpochs};
 use crate::producers::{Admission, Producers};
@@ -37,6 +38,7 @@ pub struct Log<D: Disk = crate::DynDisk> {
     pub(crate) own_epochs_from: Offset,
     /// See `take_unconfirmed_batches`.
     pub(crate) unconfirmed_batches: Box<[Anchor]>,
+    pub(crate) arrivals: ArrivalState,
     pub(crate) producers: Producers,
     pub(crate) producer_schedule: ProducerSchedule,
     pub(crate) durability: Durability,
@@ -67,6 +69,7 @@ impl<D: Disk> Log<D> {
             epochs: Epochs::default(),
             own_epochs_from: Offset::ZERO,
             unconfirmed_batches: Box::default(),
+            arrivals: ArrivalState::default(),
             producers: Producers::default(),
             producer_schedule: ProducerSchedule::new(now.at),
             durability: Durability::default(),
@@ -376,5 +379,6 @@ impl<D: Disk> Log<D> {
         self.open_files.forget_all();
         self.producers = Producers::default();
         self.epochs.clear();
+        self.forget_arrivals_from(Offset::ZERO);
     }
 }

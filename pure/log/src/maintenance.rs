@@ -146,10 +146,13 @@ impl<D: Disk> Log<D> {
         }
     }
 
-    /// Writes the state that a clean shutdown must leave on disk. Nothing is synced: see `Disk::boot_id`.
+    /// Writes the state that a clean shutdown must leave on disk. Only arrivals are synced: see `Disk::boot_id`.
     pub fn stop(&mut self) -> Result<(), Error> {
         self.active().note_time();
         self.write_indexes()?;
+        if let Some(version) = self.unwritten_arrivals().and_then(|arrivals| arrivals.write(&self.disk)) {
+            self.arrivals_written(version);
+        }
         self.save_producers()?;
         Ok(self.deletions.take_obsolete().iter().try_for_each(|path| self.disk.remove(path))?)
     }

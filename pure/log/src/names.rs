@@ -13,6 +13,8 @@ pub(crate) const GAP: &str = "vltava_gap";
 pub(crate) const REMOTE: &str = "vltava_remote";
 /// An empty marker file: Kafka wrote this partition last, and it is not recovered yet.
 pub(crate) const INHERITED: &str = "vltava_inherited";
+/// When the records with old timestamps arrived.
+pub(crate) const ARRIVALS: &str = "vltava_arrivals";
 /// The subdirectory in which remote records are assembled before they become local segments again.
 pub(crate) const RECALL: &str = "vltava_recall";
 /// An empty file that the operator creates: the next recovery accepts the loss of missing and damaged records, and removes it.

@@ -19,13 +19,15 @@ pub struct Batch {
     pub head: [u8; HEADER_BYTES],
     /// What follows the header.
     pub body: Bytes,
+    /// The smallest timestamp of its records, or -1 if none has one.
+    pub min_timestamp: Timestamp,
 }
 
 impl Batch {
     /// Takes one whole batch whose header was parsed from its front.
     fn new(header: Header, bytes: &Bytes) -> Batch {
         let head = *bytes.first_chunk().expect("a header was parsed from these bytes");
-        Batch { header, head, body: bytes.slice(HEADER_BYTES..) }
+        Batch { header, head, body: bytes.slice(HEADER_BYTES..), min_timestamp: header.max_timestamp }
     }
 
     /// Assigns the base offset and leader epoch. The checksum covers neither.
@@ -185,7 +187,7 @@ fn validate_batch(
     }
     if rules.timestamp_type == TimestampType::LogAppendTime {
         batch.header.attributes = batch.header.attributes.with_timestamp_type(TimestampType::LogAppendTime);
-        batch.header.max_timestamp = rules.now;
+        (batch.min_timestamp, batch.header.max_timestamp) = (rules.now, rules.now);
     }
     if batch.header != header || target.is_some() {
         batch.head = batch.header.seal(&batch.body);
@@ -217,7 +219,7 @@ fn check_body(batch: &mut Batch, codec: Codec, rules: &Rules, known: Option<Batc
         None => BatchSummary::of(&batch.header, &batch.body, rules)?.0,
     };
     summary.check(&batch.header, &batch.body, rules)?;
-    batch.header.max_timestamp = summary.max_timestamp;
+    (batch.min_timestamp, batch.header.max_timestamp) = summary.timestamps();
     Ok(())
 }
 
@@ -225,7 +227,7 @@ fn check_body(batch: &mut Batch, codec: Codec, rules: &Rules, known: Option<Batc
 fn recompress(batch: &mut Batch, from: Codec, (to, level): (Codec, i32), rules: &Rules) -> Result<(), Rejected> {
     let (summary, plain_bytes) = BatchSummary::of(&batch.header, &batch.body, rules)?;
     summary.check(&batch.header, &batch.body, rules)?;
-    batch.header.max_timestamp = summary.max_timestamp;
+    (batch.min_timestamp, batch.header.max_timestamp) = summary.timestamps();
     // Undefined attribute bits are not carried over.
     batch.header.attributes = batch.header.attributes.of_records().with_codec(to);
     let estimated_bytes = usize::try_from(plain_bytes / if to == Codec::None { 1 } else { 2 }).unwrap_or(usize::MAX);
@@ -289,6 +291,11 @@ impl BatchSummary {
         }
         self.max_timestamp = self.max_timestamp.max(timestamp);
         self.keyless |= !has_key;
+    }
+
+    /// The smallest and the largest.
+    fn timestamps(&self) -> (Timestamp, Timestamp) {
+        (self.min_timestamp.min(self.max_timestamp), self.max_timestamp)
     }
 
     /// Rejects the batch if a record violates the topic's rules.

@@ -14,6 +14,7 @@
 //! | `applied MANIFEST_ID MS BYTES DELETE COMPACT` | `retention_history` |
 //! | `compacted true` | `is_compacted` |
 //! | `epoch EPOCH OFFSET` | `epochs` |
+//! | `arrival OFFSET TIME END` | `arrivals`: a step, and the end of all late records |
 //! | `segment ID BASE END BYTES MAX_TIMESTAMP PARTS`, `page ID BASE END BYTES MAX_TIMESTAMP` | `extents` |
 //! | `cleaned OFFSET`, `was-cleaned MANIFEST_ID OFFSET` | `cleaned_offset`, `cleaned_history` |
 //! | `copied ID START END` | `copied` |
@@ -27,7 +28,7 @@
 use crate::document::{self, Decoded, Fields, Writer, ensure};
 use crate::{Bucket, ObjectId, PartitionKeys, Result, Uploaded};
 use bytes::Bytes;
-use log::Cleanup;
+use log::{Arrivals, Cleanup};
 use types::{LeaderEpoch, Offset, Text, Timestamp};
 
 pub(crate) const BYTES_MAX: u64 = 64 << 20;
@@ -71,6 +72,8 @@ pub struct Manifest {
     pub is_compacted: bool,
     /// Each leader epoch with its first offset.
     pub epochs: Vec<(LeaderEpoch, Offset)>,
+    /// When the records with old timestamps arrived, including those of `retired`.
+    pub arrivals: Arrivals,
     /// Contiguous, and up to `end`.
     pub extents: Vec<Extent>,
     /// Compaction may have removed records from the extents in favour of any below this offset.
@@ -224,6 +227,15 @@ impl Manifest {
         (self.copied, self.origin) = (previous.copied, previous.origin);
     }
 
+    /// Takes the arrivals of its records from `sources`, and forgets all others.
+    pub(crate) fn note_arrivals<'a>(&mut self, sources: impl IntoIterator<Item = &'a Arrivals>) {
+        let start = self.retired.iter().map(|it| it.extent.base).fold(self.start, Offset::min);
+        self.arrivals = Arrivals::default();
+        for source in sources {
+            self.arrivals.include(source, start..self.end);
+        }
+    }
+
     pub(crate) fn note_purge(&mut self, now: Timestamp, previous_start: Offset) {
         extend_starts(&mut self.purges, now, previous_start);
     }
@@ -326,6 +338,9 @@ impl Manifest {
             out.line(format_args!("compacted true"));
         }
         self.epochs.iter().for_each(|(epoch, first)| out.line(format_args!("epoch {epoch} {first}")));
+        for (offset, time) in self.arrivals.steps() {
+            out.line(format_args!("arrival {offset} {} {}", time.0, self.arrivals.end()));
+        }
         self.extents.iter().for_each(|extent| extent.encode(&mut out));
         if self.cleaned_offset > Offset::ZERO {
             out.line(format_args!("cleaned {}", self.cleaned_offset));
@@ -360,6 +375,10 @@ impl Manifest {
                 "applied" => manifest.retention_history.push((fields.next()?, Retention::decode(fields)?)),
                 "compacted" => manifest.is_compacted = fields.next()?,
                 "epoch" => manifest.epochs.push((LeaderEpoch(fields.next()?), Offset(fields.next()?))),
+                "arrival" => {
+                    let (offset, time) = (Offset(fields.next()?), Timestamp(fields.next()?));
+                    manifest.arrivals.raise(&[(offset, time)], offset..Offset(fields.next()?));
+                }
                 "cleaned" => manifest.cleaned_offset = Offset(fields.next()?),
                 "was-cleaned" => manifest.cleaned_history.push((fields.next()?, Offset(fields.next()?))),
                 "copied" => manifest.copied = Some(Uploaded::decode(fields)?),

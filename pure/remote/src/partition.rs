@@ -29,8 +29,8 @@ use crate::offload::{self, Offload};
 use crate::reader::{Lookup, Reader, Wait};
 use crate::recall::Recalling;
 use crate::writer::{Leader, Writer};
-use crate::{Index, Manifest, PartitionKeys, Rewind, View, retention};
-use log::{Disk, Error, Log, Reason, Resume, Span};
+use crate::{Index, Manifest, ManifestId, PartitionKeys, Rewind, View, retention};
+use log::{Disk, Error, Generation, Log, Reason, Resume, Span};
 use std::sync::Arc;
 use types::{Instant, LeaderEpoch, Offset};
 
@@ -113,6 +113,8 @@ pub(crate) struct Partition<D: Disk> {
     is_recall_outdated: bool,
     /// The epoch in which it has caught up as the elected replica.
     caught_up: Option<LeaderEpoch>,
+    /// The manifest whose arrivals the log has adopted, and the log's generation then.
+    arrivals_from: Option<(Option<ManifestId>, Generation)>,
 }
 
 impl<D: Disk> Partition<D> {
@@ -130,6 +132,7 @@ impl<D: Disk> Partition<D> {
             recalling: Recalling::Idle,
             is_recall_outdated: false,
             caught_up: None,
+            arrivals_from: None,
         }
     }
 
@@ -189,6 +192,7 @@ impl<D: Disk> Partition<D> {
                 needs.sync = writer.drive(context, &mut self.reader, log, Some(leader))?;
             }
         }
+        self.adopt_arrivals(log);
         let is_in_sync = !matches!(role, Role::Follower { is_in_sync: false, .. });
         self.offload.drive(context, &self.reader.loader, log, is_in_sync);
         log.keep_tombstones_from(self.writer.as_ref().and_then(|writer| writer.tombstones_needed_from(&self.reader)));
@@ -200,6 +204,15 @@ impl<D: Disk> Partition<D> {
         }
         self.reader.prefetch(context, log);
         Ok(needs)
+    }
+
+    /// A log that has restarted behind the remote records did not get their arrivals from a leader.
+    fn adopt_arrivals(&mut self, log: &mut Log<D>) {
+        let Some(view) = self.reader.loader.view.as_ref().filter(|_| log.has_remote_records()) else { return };
+        let current = Some((view.id, log.generation()));
+        if std::mem::replace(&mut self.arrivals_from, current) != current {
+            log.adopt_arrivals(&view.manifest.arrivals);
+        }
     }
 
     fn take_role(&mut self, context: &mut Context<'_, D>, role: Role) {

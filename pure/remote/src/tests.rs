@@ -49,6 +49,7 @@ fn any_manifest(rng: &mut Rng) -> Manifest {
             manifest: extent.id,
             extent,
         }));
+        manifest.arrivals.raise(&[(extent.base, extent.max_timestamp)], extent.base..extent.end);
         manifest.note_purge(extent.max_timestamp, extent.base);
         manifest.note_deletion(extent.max_timestamp, extent.end);
         manifest.skipped.extend(rng.one_in(5).then_some(extent.base..extent.end));

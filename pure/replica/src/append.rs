@@ -2,7 +2,7 @@
 
 use crate::Replica;
 use bytes::Bytes;
-use log::{Admission, Config, Disk};
+use log::{Admission, Arrival, Config, Disk};
 use record::{Batches, EndTransaction, Header, Rejected, Template, TimestampType};
 use types::{ErrorCode, Now, Offset, ProducerEpoch, ProducerId, Timestamp};
 
@@ -116,7 +116,7 @@ impl<D: Disk> Replica<D> {
     }
 
     /// Appends batches that already have their offsets and this leader's epoch, if they continue the log without a gap.
-    pub fn append_placed(&mut self, now: Now, records: &[u8]) -> Result<Appended, Rejected> {
+    pub fn append_placed(&mut self, now: Now, records: &[u8], arrivals: &[Arrival]) -> Result<Appended, Rejected> {
         let epoch = self.leader_epoch;
         let (log, leading) = self.leading().map_err(|failure| Rejected::new(failure.code, failure.message))?;
         if leading.is_under_min_isr(log.config()) {
@@ -128,7 +128,7 @@ impl<D: Disk> Replica<D> {
             _ => Err(Rejected::new(ErrorCode::OFFSET_OUT_OF_RANGE, format!("expected offset {next} in epoch {epoch}"))),
         })?;
         leading.before_append(now.at, base_offset);
-        let appended = log.append_as_is(now, records);
+        let appended = log.append_copied(now, records, arrivals);
         let (log_start_offset, end_offset) = (log.start_offset(), log.end_offset());
         self.track_disk_full(now.at, &appended);
         // A failure may leave the first batches.

@@ -29,7 +29,7 @@
 
 use crate::role::Role;
 use crate::{Completeness, Failure, Following, Replica};
-use log::{Disk, Error, Log, Reason, Span};
+use log::{Arrival, Disk, Error, Log, Reason, Span};
 use record::Header;
 use types::{ErrorCode, LeaderEpoch, NodeId, Now, Offset};
 
@@ -246,6 +246,11 @@ impl<D: Disk> Replica<D> {
 
     /// Appends the fetched batches and returns the number of bytes appended.
     pub fn append_fetched(&mut self, now: Now, fetched: &Fetched) -> Result<usize, Failure> {
+        self.append_replicated(now, fetched, &[])
+    }
+
+    /// As `append_fetched`, with the arrivals in the response.
+    pub fn append_replicated(&mut self, now: Now, fetched: &Fetched, arrivals: &[Arrival]) -> Result<usize, Failure> {
         let (log, _) = self.following(fetched.leader_epoch)?;
         if fetched.offset != log.end_offset() {
             let message = format!(
@@ -267,7 +272,8 @@ impl<D: Disk> Replica<D> {
         let is_older = log.latest_epoch() < Some(led_epoch)
             && Header::parse(fetched.records).is_ok_and(|first| first.leader_epoch < led_epoch);
         let rolled = if is_older { log.roll_if_truncated(now) } else { Ok(()) };
-        let appended = rolled.and_then(|()| log.append_fetched(now, fetched.records, fetched.leader_epoch));
+        let appended =
+            rolled.and_then(|()| log.append_replicated(now, fetched.records, fetched.leader_epoch, arrivals));
         let (start, end) = (log.start_offset(), log.end_offset());
         if end != fetched.offset {
             self.sends_high_watermark = false;

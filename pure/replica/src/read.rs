@@ -2,7 +2,7 @@
 
 use crate::role::Role;
 use crate::{Failure, Replica, ReplicaView};
-use log::{Disk, FileRange, Range};
+use log::{Arrival, Disk, FileRange, Range};
 use record::Header;
 use std::ops::ControlFlow;
 use types::{BrokerEpoch, ErrorCode, LeaderEpoch, NodeId, Now, Offset, ProducerId};
@@ -55,6 +55,8 @@ types::with_defaults! {
         pub fetcher: Option<Fetcher> = None,
         /// Return the replicas, so that a preferred read replica can be selected.
         pub wants_replicas: bool = false,
+        /// The reader copies the log, and needs the arrivals of the records.
+        pub wants_arrivals: bool = false,
     }
 }
 
@@ -78,6 +80,8 @@ pub struct Slice<F = log::DynFile> {
     pub is_pending: bool,
     /// The log's purged offset, for a follower that is below it, or has caught up and may have lost its own.
     pub purged_offset: Option<Offset>,
+    /// Those of the records, if they were requested.
+    pub arrivals: Box<[Arrival]>,
 }
 
 impl<F> Slice<F> {
@@ -160,6 +164,9 @@ impl<D: Disk> Replica<D> {
             }
             other => Ok(other),
         });
+        if request.wants_arrivals && matches!(read, Ok(Some(_))) {
+            slice.arrivals = log.arrivals_from(request.offset).into();
+        }
         match read {
             Ok(piece) => slice.pieces.extend(piece),
             Err(error) => {
@@ -205,6 +212,7 @@ impl<D: Disk> Replica<D> {
             replicas: Vec::new(),
             is_pending: false,
             purged_offset: None,
+            arrivals: Box::default(),
         })
     }
 

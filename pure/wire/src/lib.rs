@@ -2,6 +2,7 @@
 //! and independent of how they handle a message.
 
 mod api_key;
+pub mod arrivals;
 mod body;
 mod frame;
 mod generated;

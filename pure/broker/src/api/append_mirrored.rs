@@ -15,7 +15,8 @@ pub(crate) fn start(shard: &mut Shard, request: Request, mut body: AppendMirrore
     // It takes the records, so the second operation on a partition describes it.
     let operation = move |shard: &Shard, it: &mut MirroredBatches| {
         let records = if let Some(Records::Bytes(records)) = it.records.take() { records } else { Bytes::new() };
-        let append = MirrorAppend { leader_epoch: LeaderEpoch(it.leader_epoch), is_closing, records, acknowledge };
+        let (leader_epoch, arrivals) = (LeaderEpoch(it.leader_epoch), wire::arrivals::read(&it.unknown_tagged_fields));
+        let append = MirrorAppend { leader_epoch, is_closing, records, arrivals, acknowledge };
         let partition = shard.resolve_id(it.topic_id, PartitionIndex(it.partition_index));
         ShardOp::of_partition(partition, PartitionOp::Mirror(Box::new(append)))
     };

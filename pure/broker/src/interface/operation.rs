@@ -248,6 +248,8 @@ pub struct MirrorAppend {
     /// The batches abort the transactions that were open when the copy ended.
     pub is_closing: bool,
     pub records: bytes::Bytes,
+    /// When they arrived at the source.
+    pub arrivals: Vec<log::Arrival>,
     pub acknowledge: Acknowledge,
 }
 

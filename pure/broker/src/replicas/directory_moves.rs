@@ -264,7 +264,8 @@ impl Replicas {
         if replica.log().is_some_and(|log| Some(log.generation()) != *read_generation) {
             return self.step_move(context, partition);
         }
-        match read.map(|bytes| log.append_fetched(context.now, &bytes, types::LeaderEpoch(i32::MAX))) {
+        let arrivals = replica.log().map_or(&[][..], |original| original.arrivals_from(log.end_offset()));
+        match read.map(|bytes| log.append_replicated(context.now, &bytes, types::LeaderEpoch(i32::MAX), arrivals)) {
             Ok(Ok(appended)) => {
                 self.throttles.moves.add(context.now.at, appended as u64);
                 self.step_move(context, partition);

@@ -269,8 +269,8 @@ impl Restore {
                 plan if with_removed => plan.with_removed(objects).map(|it| Some(it.pieces)),
                 plan => Ok(Some(Piece::whole(&plan.manifest.extents))),
             };
-            let source =
-                CopySource { objects, pieces: &pieces, is_compacted: source.plan.manifest.is_compacted, reload };
+            let (is_compacted, arrivals) = (source.plan.manifest.is_compacted, &source.plan.manifest.arrivals);
+            let source = CopySource { objects, pieces: &pieces, is_compacted, arrivals, reload };
             source.copy(start, (Objects { keys, ..objects }, name), now)
         })?;
         Ok(Copied { damage: [source.damage.clone(), copied.damage].concat(), ..copied })

@@ -82,7 +82,7 @@ fn set_minimum(brokers: &mut Brokers, kind: i8, name: &str, value: &str) -> (Err
     (response.error_code, response.error_message)
 }
 
-fn reassign(brokers: &mut Brokers, replicas: &[i32]) {
+pub fn reassign(brokers: &mut Brokers, replicas: &[i32]) {
     reassign_partitions(brokers, 1, replicas);
 }
 

@@ -343,7 +343,7 @@ fn leadership_leaves_a_single_failed_log() {
     }
 }
 
-fn move_to(brokers: &mut Brokers, node: i32, topic: &str, partitions: &[i32], log_dir: &Text) -> Vec<ErrorCode> {
+pub fn move_to(brokers: &mut Brokers, node: i32, topic: &str, partitions: &[i32], log_dir: &Text) -> Vec<ErrorCode> {
     let topics = vec![AlterReplicaLogDirTopic {
         name: Text::from(topic),
         partitions: partitions.to_vec(),

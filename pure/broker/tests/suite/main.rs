@@ -3,6 +3,7 @@
 mod added_partitions;
 mod authentication;
 mod authorization;
+mod backfills;
 mod balancer;
 mod batches;
 mod brokers;

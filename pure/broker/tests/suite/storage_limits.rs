@@ -128,7 +128,7 @@ fn deletions_are_checkpointed_at_a_pace_that_falls_with_the_partitions() {
 
 #[test]
 fn an_expired_segment_takes_one_checkpoint() {
-    let (mut brokers, disk) = start(1, 1, &[("log.retention.ms", "15000")]);
+    let (mut brokers, disk) = start(1, 1, &[("log.retention.ms", "7000")]);
     fill(&mut brokers, 1, 1, 1);
     brokers.sleep_ms(2000);
     let state = || log::Disk::read_small(&disk, ".vltava_state", 4096).expect("it exists");

@@ -1,18 +1,18 @@
 //! Retention: deletes the oldest segments by age, size and log start offset, and by local retention once they are uploaded.
+//! Age counts from the later of timestamp and [arrival](crate::arrivals).
 
 use crate::discard::Permit;
 use crate::disk::if_exists;
 use crate::maintenance::older_than;
-use crate::segment::Segment;
 use crate::{Disk, Error, Job, Log, Open, Reason, RemoveJob, Span, names};
 use types::{Instant, Now, Offset, Timestamp};
 
-/// The time from which a segment's age counts.
-type AgedFrom<F> = fn(&Segment<F>) -> Timestamp;
+/// The time from which the age of the segment at an index counts.
+type AgedFrom<D> = fn(&Log<D>, usize) -> Timestamp;
 
 /// Local retention loses no record, so a timestamp in the future must not hold it back.
-fn local_time<F: crate::DiskFile>(segment: &Segment<F>) -> Timestamp {
-    segment.newest_time().min(segment.changed)
+fn local_time<D: Disk>(log: &Log<D>, at: usize) -> Timestamp {
+    log.retained_since(at).min(log.segments[at].changed)
 }
 
 impl<D: Disk> Log<D> {
@@ -22,6 +22,7 @@ impl<D: Disk> Log<D> {
         if *segments_left == 0 {
             return Ok(());
         }
+        self.forget_deleted_arrivals();
         let expired = self.deletable(now);
         let count = expired.max(self.offloadable(now).min(*segments_left));
         let base = |at: usize| self.segments.get(at).map_or(self.end, |segment| segment.base);
@@ -138,11 +139,11 @@ impl<D: Disk> Log<D> {
         }
         let now = Now { wall: self.config.expiry_time(now.wall), ..now };
         let first_used = self.segments.iter().position(|segment| segment.bytes > 0);
-        let candidates = &self.segments[..first_used.map_or(self.segments.len() - 1, |at| at + 1)];
-        let deadline = |ms: Option<u64>, time: AgedFrom<D::File>| {
-            candidates.iter().filter_map(|segment| older_than(now, time(segment), ms?)).min()
+        let candidates = first_used.map_or(self.segments.len() - 1, |at| at + 1);
+        let deadline = |ms: Option<u64>, time: AgedFrom<D>| {
+            (0..candidates).filter_map(|at| older_than(now, time(self, at), ms?)).min()
         };
-        [deadline(self.total_retention_ms(), Segment::newest_time), deadline(self.local_retention().0, local_time)]
+        [deadline(self.total_retention_ms(), Log::retained_since), deadline(self.local_retention().0, local_time)]
             .into_iter()
             .flatten()
             .min()
@@ -168,7 +169,7 @@ impl<D: Disk> Log<D> {
     fn past_local_retention(&self, now: Timestamp) -> usize {
         match self.local_retention() {
             (None, None) => 0,
-            (ms, bytes) => self.past_limits(now, ms.map(|ms| (ms, self.end, local_time as AgedFrom<D::File>)), bytes),
+            (ms, bytes) => self.past_limits(now, ms.map(|ms| (ms, self.end, local_time as AgedFrom<D>)), bytes),
         }
     }
 
@@ -224,7 +225,7 @@ impl<D: Disk> Log<D> {
         let expires_below = if self.gate.peers.has_other_leader { self.start } else { self.end };
         self.past_limits(
             now.wall,
-            self.total_retention_ms().map(|ms| (ms, expires_below, Segment::newest_time as AgedFrom<D::File>)),
+            self.total_retention_ms().map(|ms| (ms, expires_below, Log::retained_since as AgedFrom<D>)),
             self.config.retention_bytes.filter(|_| self.config.cleanup.delete),
         )
     }
@@ -233,7 +234,7 @@ impl<D: Disk> Log<D> {
     fn past_limits(
         &self,
         now: Timestamp,
-        retention_ms: Option<(u64, Offset, AgedFrom<D::File>)>,
+        retention_ms: Option<(u64, Offset, AgedFrom<D>)>,
         retention_bytes: Option<u64>,
     ) -> usize {
         let now = self.config.expiry_time(now);
@@ -245,7 +246,7 @@ impl<D: Disk> Log<D> {
             if (active && segment.bytes == 0) || end > self.high_watermark {
                 break;
             }
-            let age = |time: AgedFrom<D::File>| u64::try_from(now.0.saturating_sub(time(segment).0)).unwrap_or(0);
+            let age = |time: AgedFrom<D>| u64::try_from(now.0.saturating_sub(time(self, at).0)).unwrap_or(0);
             let expired = retention_ms.is_some_and(|(ms, below, time)| age(time) > ms && end <= below);
             excess = excess.and_then(|excess| excess.checked_sub(u64::from(segment.bytes)));
             let below_start = !active && end <= self.start;

@@ -45,6 +45,7 @@ impl<D: Disk> Log<D> {
         self.start = self.start.min(self.end);
         self.durability.reset(self.durability.synced().min(self.end));
         self.cleaning.truncate(self.end);
+        self.forget_arrivals_from(self.end);
         self.high_watermark = self.high_watermark.min(self.end);
         if self.epochs.truncate_end(self.end) {
             self.shrink_epochs()?;

@@ -8,7 +8,7 @@ use crate::{Disk, DiskError, DiskFile, DiskResult, ErrorKind, Open, Space};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::mpsc::Sender;
 use std::sync::{Arc, MutexGuard, Weak};
-use types::{Rng, Uuid};
+use types::{Rng, Timestamp, Uuid};
 
 const PAGE_BYTES: usize = 4096;
 const SECTOR_BYTES: usize = 512;
@@ -72,6 +72,7 @@ struct Content {
     durable: Arc<Vec<u8>>,
     dirty: BTreeSet<usize>,
     cold: bool,
+    modified: Option<Timestamp>,
     /// Alive while a handle is open.
     open: Weak<()>,
 }
@@ -87,6 +88,7 @@ struct State {
     /// A sweep visits every file, so it waits for as many changes.
     unswept_changes: usize,
     boot: u64,
+    now: Option<Timestamp>,
     capacity_bytes: u64,
     open_files_max: usize,
     is_congested: bool,
@@ -356,6 +358,7 @@ impl MemoryDisk {
             next_file: 0,
             unswept_changes: 0,
             boot: 1,
+            now: None,
             capacity_bytes: u64::MAX,
             open_files_max: usize::MAX,
             is_congested: false,
@@ -406,6 +409,11 @@ impl MemoryDisk {
     /// Sets the open file limit that `files_too_many` reports against.
     pub fn set_open_files_max(&self, count: usize) {
         lock(&self.shared).open_files_max = count;
+    }
+
+    /// The modification time of the files that are written from now on. Until the first call, they have none.
+    pub fn set_time(&self, now: Timestamp) {
+        lock(&self.shared).now = Some(now);
     }
 
     pub fn set_write_backlog(&self, has_write_backlog: bool) {
@@ -668,6 +676,7 @@ impl DiskFile for MemoryFile {
             return Err(error(ErrorKind::Full, &self.path, "No space left on device"));
         }
         state.file(self.id).write(at, &bytes);
+        state.file(self.id).modified = state.now;
         state.record("write", &self.path);
         Ok(())
     }
@@ -706,6 +715,10 @@ impl DiskFile for MemoryFile {
 
     fn length(&self) -> DiskResult<u64> {
         Ok(lock(&self.shared).file(self.id).live.len() as u64)
+    }
+
+    fn modified(&self) -> Option<Timestamp> {
+        lock(&self.shared).file(self.id).modified
     }
 
     fn truncate(&self, length: u64) -> DiskResult<()> {

@@ -7,6 +7,7 @@
 //! crash can have left them: a kill tears at most the last batch, and a power loss only what is above the recovery point.
 //! After a crash, a log that no other replica can repair also loses a last batch with a wrong checksum, unless that is a marker.
 
+use crate::arrivals::file::LastWrites;
 use crate::discard::Permit;
 use crate::epochs::Epochs;
 use crate::read::timestamps::read_batch;
@@ -59,7 +60,8 @@ impl<'a, D: Disk> Loader<'a, D> {
     }
 
     /// `epochs` is the leader epoch checkpoint.
-    pub(crate) fn run(mut self, epochs: &Epochs) -> Result<(), Error> {
+    pub(crate) fn run(mut self, epochs: &Epochs) -> Result<LastWrites, Error> {
+        let mut last_writes = LastWrites::new();
         self.log.segments.clear();
         self.log.end = self.after;
         let bases = &self.contents.segments;
@@ -71,6 +73,9 @@ impl<'a, D: Disk> Loader<'a, D> {
                 continue;
             }
             let mut current = self.open(*base, &bases[at + 1..])?;
+            if self.recovery.trust != Trust::Stopped && !current.segment.sealed_synced {
+                last_writes.extend(current.file.modified().map(|time| (*base, time)));
+            }
             let complete = match self.audit.verdict(*base) == Verdict::Suspect {
                 true => self.load_suspect(&mut current, epochs)?,
                 false => self.load(&mut current)?,
@@ -99,7 +104,7 @@ impl<'a, D: Disk> Loader<'a, D> {
                 break;
             }
         }
-        Ok(())
+        Ok(last_writes)
     }
 
     fn open(&self, base: Offset, later: &'a [Offset]) -> Result<Current<'a, D::File>, Error> {

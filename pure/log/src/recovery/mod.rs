@@ -61,6 +61,7 @@ pub(crate) mod symptoms;
 pub(crate) mod tail;
 pub(crate) mod verify;
 
+use crate::arrivals::file::LastWrites;
 use crate::discard::Permit;
 use crate::epochs::Epochs;
 use crate::segment::{PartitionDir, log_path, order, rewritten};
@@ -203,7 +204,7 @@ impl<D: Disk> Recovery<D> {
         if epochs.is_some() {
             log.durability.epochs_written();
         }
-        self.load_segments(&mut log, &audit, &contents, epochs.as_ref(), &mut report)?;
+        let last_writes = self.load_segments(&mut log, &audit, &contents, epochs.as_ref(), &mut report)?;
         if let Some((wrong, start)) = self.find_wrong_epoch(&mut log, &audit, epochs.as_ref(), epoch)? {
             let base = log.segments[log.segment_of(start)].base;
             return Err(audit::loss(dir, base, 0, &order::unexpected_epoch(start, wrong)));
@@ -227,6 +228,9 @@ impl<D: Disk> Recovery<D> {
             log.active().open(dir, Open::Create)?;
             self.disk.sync_folder(dir.path)?;
         }
+        let has_crashed = self.trust != Trust::Stopped && !evidence.is_takeover;
+        let uncertain_from = if has_crashed { log.synced_offset() } else { log.end };
+        log.load_arrivals(self.now.wall, contents.has_arrivals, (uncertain_from, &last_writes), &mut report.notes)?;
         self.write_derived_files(&mut log, &epochs)?;
         self.remove_markers(&log, &contents, &mut report)?;
         if self.trust == Trust::Killed {
@@ -275,14 +279,14 @@ impl<D: Disk> Recovery<D> {
         contents: &Contents,
         stored: Option<&Epochs>,
         report: &mut Report,
-    ) -> Result<(), Error> {
+    ) -> Result<LastWrites, Error> {
         log.epochs = stored.cloned().unwrap_or_default();
         if self.trust == Trust::PowerLost {
             // The epochs of remote records cannot be rebuilt. They were synced before their segments were deleted.
             let local_start = contents.remote_start.and(contents.segments.first().copied());
             log.epochs.mark_unconfirmed(self.recovery_point.max(local_start.unwrap_or_default()));
         }
-        Loader::new(self, audit, contents, log, report).run(stored.unwrap_or(&Epochs::default()))?;
+        let last_writes = Loader::new(self, audit, contents, log, report).run(stored.unwrap_or(&Epochs::default()))?;
         Examination { recovery: self, audit, contents }.check_loaded(log)?;
         log.epochs.drop_unconfirmed();
         if stored.is_none() {
@@ -290,7 +294,10 @@ impl<D: Disk> Recovery<D> {
         }
         let is_wrong =
             stored.is_none() || audit.summary().map_or(Ok(false), |summary| log.has_wrong_epochs(&summary))?;
-        if is_wrong { self.take_epochs_from_batches(log, audit, stored.is_some()) } else { Ok(()) }
+        if is_wrong {
+            self.take_epochs_from_batches(log, audit, stored.is_some())?;
+        }
+        Ok(last_writes)
     }
 
     /// Writes the leader epochs, topic id and indexes where their files differ from the recovered log.

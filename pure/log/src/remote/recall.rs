@@ -4,7 +4,7 @@
 //! in front of the first local one, newest first, so the log is valid after every step. Those moves sync a directory on
 //! the shard's thread, as does the first deletion of an uploaded segment.
 
-use crate::{Disk, DiskFile, Error, ErrorKind, FileRange, Identity, Log, Open, Reason, Span, names};
+use crate::{Arrival, Disk, DiskFile, Error, ErrorKind, FileRange, Identity, Log, Open, Reason, Span, names};
 use types::{Now, Offset};
 
 /// Its methods block, and belong in a job.
@@ -13,6 +13,8 @@ pub struct Recall<D: Disk = crate::DynDisk> {
     start: Offset,
     /// The base offset of the segment that its last one must precede.
     target: Offset,
+    /// They decide where its segments end.
+    arrivals: Vec<Arrival>,
     is_prepared: bool,
 }
 
@@ -27,7 +29,7 @@ impl<D: Disk> Recall<D> {
         self.prepare(now)?;
         let mut batches = vec![0; piece.length as usize];
         let read = piece.file.read_at(piece.position, &mut batches)?;
-        self.log.append_as_is(now, &batches[..read])?;
+        self.log.append_copied(now, &batches[..read], &self.arrivals)?;
         self.log.set_high_watermark(self.log.end);
         self.sync_sealed()
     }
@@ -78,7 +80,8 @@ impl<D: Disk> Log<D> {
             self.config.clone(),
             now,
         );
-        Recall { log, start: self.start, target: self.segments[0].base, is_prepared: false }
+        let arrivals = self.arrivals().steps().to_vec();
+        Recall { log, start: self.start, target: self.segments[0].base, arrivals, is_prepared: false }
     }
 
     /// Whether a recall can still restore all remote records of this log.

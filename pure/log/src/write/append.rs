@@ -66,7 +66,7 @@ impl<D: Disk> Log<D> {
         }
         let markers = self.markers(batches)?;
         self.delay_first_expiry(now.at);
-        let stored = self.store(now, batches, epoch, bytes);
+        let stored = self.store(now, batches, (epoch, origin), bytes);
         if stored.is_err() && origin == Origin::Client {
             self.refuse(batches.iter().map(|batch| batch.header));
         }
@@ -95,19 +95,24 @@ impl<D: Disk> Log<D> {
         &mut self,
         now: Now,
         batches: &mut [Batch],
-        epoch: LeaderEpoch,
+        (epoch, origin): (LeaderEpoch, Origin),
         bytes: u32,
     ) -> Result<(Offset, Timestamp), Error> {
         let base_offset = self.end;
         let mut next = base_offset;
-        let mut max_timestamp = Timestamp::NONE;
+        let (mut min_timestamp, mut max_timestamp) = (now.wall, Timestamp::NONE);
         for batch in batches.iter_mut() {
             batch.place(next, epoch);
             next = batch.header.next_offset();
+            min_timestamp = min_timestamp.min(batch.min_timestamp);
             max_timestamp = max_timestamp.max(batch.header.max_timestamp);
         }
         self.open_files.touch(now.at);
         self.create_directory()?;
+        if origin == Origin::Client {
+            // The oldest record counts, because compaction may remove the newer ones.
+            self.note_arrival(now.wall, min_timestamp, base_offset..next);
+        }
         // Write the epochs first, so that a full disk rejects both. An epoch without records must not remain: a
         // follower that reports it would be told that its log has diverged, with nothing to truncate.
         let epochs_changed = self.epochs.assign(epoch, base_offset) || self.durability.are_epochs_stale();
@@ -256,7 +261,7 @@ impl<D: Disk> Log<D> {
         (bytes / 8).saturating_sub(active.offsets.len()).min((bytes / 12).saturating_sub(active.times.len() + 1))
     }
 
-    /// Kafka's conditions for rolling a segment.
+    /// Kafka's conditions for rolling a segment, except that late records count by their arrival.
     fn must_roll(&self, now: Timestamp, incoming: Incoming) -> bool {
         let Incoming { newest, bytes, next } = incoming;
         let active = self.active_ref();
@@ -266,7 +271,7 @@ impl<D: Disk> Log<D> {
         // Use the record timestamps if there are any, otherwise the segment's age.
         let waited = match active.first_timestamp {
             Timestamp::NONE => now.0.saturating_sub(active.created.0),
-            first => newest.0.saturating_sub(first.0),
+            first => self.wait_of_late_records(now, incoming).unwrap_or(newest.0.saturating_sub(first.0)),
         };
         u64::from(active.bytes) + u64::from(bytes) > u64::from(self.config.segment_bytes)
             || u64::try_from(waited).unwrap_or(0) > self.segment_ms(active.base)

@@ -2,7 +2,7 @@
 
 use crate::producers::read_marker;
 use crate::write::append::{Incoming, RELATIVE_MAX};
-use crate::{Disk, Error, Log, Reason, Span};
+use crate::{Arrival, Disk, Error, Log, Reason, Span};
 use record::{Batches, Header, Invalid};
 use std::ops::Range;
 use types::{ErrorCode, LeaderEpoch, Now, Offset, Timestamp};
@@ -17,14 +17,30 @@ impl<D: Disk> Log<D> {
     /// Appends complete batches unchanged, with one write per segment, and returns the number of bytes appended. A
     /// partial batch at the end is ignored. Offsets may have gaps, which compaction leaves, but must not decrease.
     pub fn append_as_is(&mut self, now: Now, records: &[u8]) -> Result<usize, Error> {
+        self.append_copied(now, records, &[])
+    }
+
+    /// As `append_as_is`, with the steps that the source of the batches has for them.
+    pub fn append_copied(&mut self, now: Now, records: &[u8], arrivals: &[Arrival]) -> Result<usize, Error> {
         let pieces = self.pieces(records)?;
-        self.append_pieces(now, &pieces, records)
+        self.append_pieces(now, &pieces, records, arrivals)
     }
 
     /// As `append_as_is`, for a response of the leader in `leader_epoch`, whose disk may have damaged the fields that no checksum
     /// covers. A last batch after a gap or with a new epoch is left for the next fetch: only a later batch or the leader
     /// (`check_first_batch`) can confirm those fields.
     pub fn append_fetched(&mut self, now: Now, records: &[u8], leader_epoch: LeaderEpoch) -> Result<usize, Error> {
+        self.append_replicated(now, records, leader_epoch, &[])
+    }
+
+    /// As `append_fetched`, with the steps that the leader has for the batches.
+    pub fn append_replicated(
+        &mut self,
+        now: Now,
+        records: &[u8],
+        leader_epoch: LeaderEpoch,
+        arrivals: &[Arrival],
+    ) -> Result<usize, Error> {
         let mut pieces = self.pieces(records)?;
         if let Some(Piece { header, .. }) = pieces.last().filter(|last| last.header.leader_epoch > leader_epoch) {
             let why = format!("its leader epoch {} is higher than the current one", header.leader_epoch);
@@ -35,10 +51,16 @@ impl<D: Disk> Log<D> {
         {
             pieces.pop();
         }
-        self.append_pieces(now, &pieces, records)
+        self.append_pieces(now, &pieces, records, arrivals)
     }
 
-    fn append_pieces(&mut self, now: Now, pieces: &[Piece], records: &[u8]) -> Result<usize, Error> {
+    fn append_pieces(
+        &mut self,
+        now: Now,
+        pieces: &[Piece],
+        records: &[u8],
+        arrivals: &[Arrival],
+    ) -> Result<usize, Error> {
         let start = self.start;
         let (Some(first), Some(last)) = (pieces.first(), pieces.last()) else { return Ok(0) };
         let bytes = last.range.end;
@@ -52,7 +74,7 @@ impl<D: Disk> Log<D> {
         let mut rest = pieces;
         while !rest.is_empty() {
             let (group, after) = rest.split_at(self.fitting(rest));
-            self.append_group(now, group, records)?;
+            self.append_group(now, group, records, arrivals)?;
             rest = after;
         }
         if begins_before {
@@ -114,7 +136,7 @@ impl<D: Disk> Log<D> {
         pieces.iter().take(self.free_index_entries() as usize).take_while(fits).count().max(1)
     }
 
-    fn append_group(&mut self, now: Now, group: &[Piece], records: &[u8]) -> Result<(), Error> {
+    fn append_group(&mut self, now: Now, group: &[Piece], records: &[u8], arrivals: &[Arrival]) -> Result<(), Error> {
         let (first, last) = (&group[0], &group[group.len() - 1]);
         let bytes = &records[first.range.start..last.range.end];
         let incoming = Incoming {
@@ -122,6 +144,7 @@ impl<D: Disk> Log<D> {
             bytes: u32::try_from(bytes.len()).map_err(|_| corrupt("it is too large", first.header.base_offset))?,
             next: last.header.next_offset(),
         };
+        self.note_copied(now.wall, arrivals, incoming);
         let end = self.end;
         let (mut epochs_changed, mut after) = (self.durability.are_epochs_stale(), end);
         for Piece { header, .. } in group {

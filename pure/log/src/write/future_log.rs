@@ -35,6 +35,7 @@ impl<D: Disk> Log<D> {
             self.epochs = original.epochs.clone();
             self.write_epochs()?;
         }
+        self.adopt_arrivals(original.arrivals());
         self.set_high_watermark(original.high_watermark.min(self.end));
         Ok(())
     }
@@ -57,6 +58,7 @@ impl<D: Disk> Log<D> {
         self.durability.directory_synced();
         self.gate.inherit(&original.gate);
         self.start = original.start;
+        self.adopt_arrivals(original.arrivals());
         self.set_purged_offset(original.purged_offset());
         (self.rebuilt, self.own_epochs_from) = (original.rebuilt, original.own_epochs_from);
         self.producers = original.producers.clone();

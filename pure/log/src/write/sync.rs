@@ -1,5 +1,6 @@
 //! Flushing: collects the files and directories that need an fsync into a job.
 
+use crate::arrivals::file::Unwritten;
 use crate::disk::if_exists;
 use crate::producers::snapshot_files::Staged;
 use crate::state::{Frozen, Generation};
@@ -16,6 +17,7 @@ pub struct SyncJob<D: Disk = crate::DynDisk> {
     directories: Vec<String>,
     /// Producer snapshots to write, and the partition directory.
     snapshots: (Vec<Arc<Frozen>>, Arc<str>),
+    arrivals: Option<Unwritten>,
     up_to: Offset,
     cleaned_to: Offset,
     /// The segments below are durably deleted afterwards.
@@ -32,6 +34,8 @@ pub struct Synced {
     deleted_to: Option<Offset>,
     generation: Generation,
     snapshots: Vec<Staged>,
+    /// The version of the arrivals that it has written.
+    arrivals: Option<u32>,
     result: Result<(), DiskError>,
 }
 
@@ -47,10 +51,11 @@ impl<D: Disk> SyncJob<D> {
     #[must_use]
     pub fn run(self) -> Synced {
         let SyncJob { up_to, cleaned_to, deleted_to, generation, .. } = self;
+        let arrivals = self.arrivals.as_ref().and_then(|arrivals| arrivals.write(&self.disk));
         let (result, (queued, directory)) = (self.sync(), self.snapshots);
         let write = |frozen| Staged::write(&self.disk, &directory, frozen, true);
         let snapshots = if result.is_ok() { queued.into_iter().map(write).collect() } else { Vec::new() };
-        Synced { up_to, cleaned_to, deleted_to, generation, snapshots, result }
+        Synced { up_to, cleaned_to, deleted_to, generation, snapshots, arrivals, result }
     }
 
     fn sync(&self) -> Result<(), DiskError> {
@@ -77,7 +82,7 @@ impl<D: Disk> Log<D> {
         self.sync_from(false)
     }
 
-    /// A sealed segment or a producer snapshot waits for a sync.
+    /// A sealed segment, a producer snapshot or an arrival waits for a sync.
     #[must_use]
     pub fn has_sealed_unsynced(&self) -> bool {
         self.durability.is_sealed_pending()
@@ -90,6 +95,7 @@ impl<D: Disk> Log<D> {
             paths: Vec::new(),
             directories: Vec::new(),
             snapshots: (self.producer_schedule.queued().cloned().collect(), self.identity.folder.clone()),
+            arrivals: self.unwritten_arrivals(),
             up_to: if with_active { self.end } else { self.active_ref().base },
             cleaned_to: self.cleaning.offset(),
             deleted_to: Some(self.first_retained()).filter(|base| self.epochs.has_ended_before(*base)),
@@ -157,6 +163,7 @@ impl<D: Disk> Log<D> {
             }
             Err(error) => return Err(Error::Failed(error)),
         }
+        synced.arrivals.into_iter().for_each(|version| self.arrivals_written(version));
         self.snapshots_staged(synced.snapshots)?;
         if synced.generation == self.durability.generation() {
             self.durability.advance(synced.up_to);

@@ -2,6 +2,7 @@
 
 #![expect(deprecated, reason = "the released methods remove records without a reason, as many tests need")]
 
+mod arrivals;
 mod compaction;
 mod damage;
 mod discard;

@@ -5,6 +5,7 @@ use super::rollback::Rollback;
 use super::{Damage, Objects, Piece, STAGED, commit};
 use crate::parallel::WINDOW;
 use crate::{Extent, Manifest, ObjectId, Result, Term, Uploaded};
+use log::Arrivals;
 use std::ops::Range;
 use types::{LeaderEpoch, Offset, Text, Timestamp};
 
@@ -15,6 +16,7 @@ pub struct CopySource<'a> {
     pub objects: Objects<'a>,
     pub pieces: &'a [Piece],
     pub is_compacted: bool,
+    pub arrivals: &'a Arrivals,
     /// Reads the pieces again. `None` without an intact manifest.
     pub reload: &'a dyn Fn() -> Result<Option<Vec<Piece>>>,
 }
@@ -35,7 +37,8 @@ pub fn copy(
     target: (Objects<'_>, &Text),
     now: Timestamp,
 ) -> Result<(Uploaded, Vec<Damage>)> {
-    let source = CopySource { objects, pieces, is_compacted: false, reload: &|| Ok(None) };
+    let source =
+        CopySource { objects, pieces, is_compacted: false, arrivals: &Arrivals::default(), reload: &|| Ok(None) };
     source.copy(start, target, now).map(|it| (it.uploaded, it.damage))
 }
 
@@ -58,6 +61,7 @@ impl CopySource<'_> {
         let mut copier = Copier { rewriter, manifest, damage: Vec::new(), expired: Vec::new() };
         copier.follow(self)?;
         let Copier { mut rewriter, mut manifest, damage, expired } = copier;
+        manifest.arrivals.include(self.arrivals, start..manifest.end);
         manifest.copied = Some(Uploaded { manifest: rewriter.id.advance(), start, end: manifest.next_offset() });
         Ok(Copied { uploaded: commit(target, manifest, rewriter.id)?, damage, expired })
     }

@@ -414,7 +414,8 @@ fn reconstruct(objects: Objects<'_>, target: Target, older: &Manifest) -> Result
     let end = extents.last().map_or(start, |last| last.end);
     let (topic, retention, kept) = (older.topic.clone(), older.retention, older.kept.clone());
     let (retention_history, origin) = (older.retention_history.clone(), older.origin);
-    Ok(Manifest { topic, start, end, retention, retention_history, kept, origin, extents, ..Manifest::default() })
+    let manifest = Manifest { topic, start, end, retention, retention_history, kept, origin, ..Manifest::default() };
+    Ok(Manifest { extents, arrivals: older.arrivals.clone(), ..manifest })
 }
 
 /// Returns the retention to that of the manifest `point`. If that is unknown, it removes and returns the current one.

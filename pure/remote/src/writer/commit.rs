@@ -120,6 +120,7 @@ impl<D: Disk> Writer<D> {
         let has_deleted = previous.manifest.start < manifest.start.min(self.deletion)
             && !is_purged_by_consumer(log, &previous.manifest);
         manifest.inherit(&previous.manifest);
+        manifest.note_arrivals([&previous.manifest.arrivals].into_iter().chain(leader.map(|_| log.arrivals())));
         if has_deleted {
             manifest.note_deletion(now, previous.manifest.start);
         }

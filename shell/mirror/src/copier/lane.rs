@@ -282,6 +282,7 @@ impl Lane {
                     ..Default::default()
                 })
                 .collect(),
+            unknown_tagged_fields: wire::arrivals::request(),
             ..Default::default()
         }
     }
@@ -358,8 +359,9 @@ impl Lane {
             partition.starve(now.at);
         }
         let next = partition.continuation(now, data.map_or(&[], records_of))?;
+        let arrivals = data.map_or_else(Vec::new, |data| wire::arrivals::read(&data.unknown_tagged_fields));
         Ok(Some((
-            Append { name: partition.name.clone(), route: partition.here, records: next.bytes.into() },
+            Append { name: partition.name.clone(), route: partition.here, records: next.bytes.into(), arrivals },
             next.last,
         )))
     }

@@ -8,7 +8,8 @@ use client::{FetchTarget, Target};
 use futures_util::future::join_all;
 use std::collections::BTreeMap;
 use types::{
-    ErrorCode, LeaderEpoch, NodeId, Offset, PartitionIndex, ProducerEpoch, ProducerId, Text, TopicId, group_by,
+    ErrorCode, LeaderEpoch, NodeId, Offset, PartitionIndex, ProducerEpoch, ProducerId, Text, Timestamp, TopicId,
+    group_by,
 };
 use wire::append_mirrored_request::MirroredBatches;
 use wire::append_mirrored_response::MirroredLog;
@@ -31,6 +32,8 @@ pub(crate) struct Append {
     pub name: Name,
     pub route: Route,
     pub records: Bytes,
+    /// When those with old timestamps arrived at the source, if it tells.
+    pub arrivals: Vec<(Offset, Timestamp)>,
 }
 
 /// A mirror's log, all of which is committed.
@@ -98,12 +101,16 @@ impl Peer {
 
     pub async fn append(&self, all: &[Append], is_closing: bool) -> Vec<Result<LocalLog>> {
         let request = |own: &[usize]| {
-            let partitions = own.iter().map(|at| &all[*at]).map(|Append { name, route, records }| MirroredBatches {
-                topic_id: route.topic_id,
-                partition_index: name.1.0,
-                leader_epoch: route.leader_epoch.0,
-                records: Some(Records::Bytes(records.clone())),
-                ..Default::default()
+            let partitions = own.iter().map(|at| &all[*at]).map(|Append { name, route, records, arrivals }| {
+                let mut batches = MirroredBatches {
+                    topic_id: route.topic_id,
+                    partition_index: name.1.0,
+                    leader_epoch: route.leader_epoch.0,
+                    records: Some(Records::Bytes(records.clone())),
+                    ..Default::default()
+                };
+                wire::arrivals::write(&mut batches.unknown_tagged_fields, arrivals);
+                batches
             });
             let partitions = partitions.collect();
             AppendMirroredRequest { timeout_ms: BROKER_TIMEOUT_MS, is_closing, partitions, ..Default::default() }.into()
@@ -119,7 +126,12 @@ impl Peer {
     }
 
     pub async fn describe_logs(&self, all: &[(Name, Route)], is_closing: bool) -> Vec<Result<LocalLog>> {
-        let empty = |(name, route): &(Name, Route)| Append { name: name.clone(), route: *route, records: Bytes::new() };
+        let empty = |(name, route): &(Name, Route)| Append {
+            name: name.clone(),
+            route: *route,
+            records: Bytes::new(),
+            arrivals: Vec::new(),
+        };
         self.append(&Vec::from_iter(all.iter().map(empty)), is_closing).await
     }
 

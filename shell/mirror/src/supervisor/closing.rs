@@ -75,7 +75,7 @@ impl Supervisor {
         let appends = Vec::from_iter(open.map(|(name, (route, log))| {
             let mut markers = Continuation::new(Offset(log.offsets.end), route.leader_epoch);
             markers.abort(&log.open_transactions, self.host.now().wall);
-            Append { name: name.clone(), route: *route, records: markers.bytes.into() }
+            Append { name: name.clone(), route: *route, records: markers.bytes.into(), arrivals: Vec::new() }
         }));
         let results = self.local.append(&appends, true).await.into_iter().zip(appends);
         let failure = |(result, append): (Result<LocalLog>, Append)| match result {

@@ -255,7 +255,7 @@ impl Tally<'_> {
                 Err(error) => return Err(self.with_skip_hint(entry, error)),
                 Ok(topic) if topic.is_internal => format!("its source `{name}` is an internal topic"),
                 Ok(topic) => {
-                    // With the original timestamp, retention could delete the record before it is delivered.
+                    // With the original timestamp, Kafka's retention could delete the record before it is delivered.
                     return Ok(Some(ProducerRecord {
                         topic: name.clone(),
                         partition: topic.partition(*index).map(|partition| partition.index),

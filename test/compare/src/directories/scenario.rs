@@ -120,6 +120,7 @@ impl Scenario<'_> {
 
     /// Runs a round of the workload and stops the cluster. Returns Vltava's last view, which a restart must preserve.
     fn write(&mut self, workload: &mut Workload, writer: Broker, stop: Stop) -> Result<Option<View>> {
+        workload.writes_expired_batches = writer == Broker::Kafka;
         workload.run(&mut self.client, &mut self.dice)?;
         if writer == Broker::Kafka {
             files::wait_for_kafka_checkpoint(self.layout)?;

@@ -121,6 +121,11 @@ impl Topic {
         })
     }
 
+    /// Its later batches have timestamps within its retention.
+    pub fn end_expired_batches(&mut self) {
+        self.expired_batches_left = self.expired_batches_left.min(1);
+    }
+
     pub fn partitions(&self) -> Vec<Partition> {
         (0..self.partition_count).map(|index| Partition { topic: self.name.clone(), index }).collect()
     }

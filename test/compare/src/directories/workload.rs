@@ -16,6 +16,8 @@ pub struct Workload {
     /// The first `NON_TRANSACTIONAL` have no transactional id.
     producers: Vec<Producer>,
     groups: Vec<Group>,
+    /// Vltava retains a batch from its arrival on, so Kafka would then delete what the writer has kept.
+    pub writes_expired_batches: bool,
 }
 
 const NON_TRANSACTIONAL: usize = 3;
@@ -30,7 +32,8 @@ impl Workload {
             producers.push(Producer::start(client, id, bumps_epoch)?);
         }
         let groups = (0..4).map(|number| Group::new(format!("group-{number}").into())).collect();
-        let mut workload = Workload { topics: Vec::new(), topics_created: 0, producers, groups };
+        let mut workload =
+            Workload { topics: Vec::new(), topics_created: 0, producers, groups, writes_expired_batches: true };
         for kind in Kind::all(client.layout) {
             workload.create_topic(client, dice, kind)?;
         }
@@ -123,6 +126,9 @@ impl Workload {
     }
 
     fn produce(&mut self, client: &mut Client, dice: &mut Dice, topic: usize) -> Result<()> {
+        if !self.writes_expired_batches {
+            self.topics[topic].end_expired_batches();
+        }
         let topic = &mut self.topics[topic];
         let eligible = if topic.has_transactions { self.producers.len() } else { NON_TRANSACTIONAL };
         let producer = &mut self.producers[dice.count(0, eligible - 1)];

@@ -32,6 +32,8 @@ struct PendingFetch {
     session: i32,
     reader: Reader,
     client_rack: Text,
+    /// A mirror link has asked for them.
+    wants_arrivals: bool,
     /// Empty if the response is incremental.
     listing: Listing,
     /// The partitions of the current read.
@@ -146,6 +148,7 @@ pub(crate) fn start(shard: &mut Shard, request: Request, body: FetchRequest) -> 
         session: opened.id,
         reader,
         client_rack,
+        wants_arrivals: wire::arrivals::is_requested(&body.unknown_tagged_fields),
         listing: opened.listing.unwrap_or_default(),
         parts: Vec::new(),
         min_bytes: u64::try_from(body.min_bytes).unwrap_or(0).min(max_bytes),
@@ -278,6 +281,7 @@ fn read(shard: &mut Shard, mut fetching: Box<PendingFetch>) -> Step {
                     session: fetching.reader.incremental.then_some(fetching.session),
                     is_kafka,
                 }),
+                wants_arrivals: fetching.wants_arrivals || fetching.reader.follower.is_some() && !is_kafka,
                 wants_replicas: fetching.reader.rack.is_some()
                     && resolved.is_ok_and(|it| racks::may_redirect(shard, fetching.request.version, it)),
             };

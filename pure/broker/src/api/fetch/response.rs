@@ -229,6 +229,7 @@ fn slice_data(index: i32, slice: Slice, fetching: &PendingFetch, pieces: &mut Ve
     if let Some(purged) = slice.purged_offset {
         data.unknown_tagged_fields.push(PURGED_TAG, bytes::Bytes::copy_from_slice(&purged.0.to_be_bytes()));
     }
+    wire::arrivals::write(&mut data.unknown_tagged_fields, &slice.arrivals);
     *pieces = slice.pieces;
     data
 }

@@ -17,7 +17,7 @@ impl Replicas {
         &mut self,
         context: &mut Context,
         partition: TopicPartition,
-        MirrorAppend { leader_epoch, is_closing, records, acknowledge }: MirrorAppend,
+        MirrorAppend { leader_epoch, is_closing, records, arrivals, acknowledge }: MirrorAppend,
         to: ReplyTo,
     ) -> Poll<Outcome> {
         let Some(replica) = self.table.peek(partition) else { return super::not_leader() };
@@ -31,7 +31,7 @@ impl Replicas {
             return Ready(Outcome::refused(ErrorCode::THROTTLING_QUOTA_EXCEEDED, why));
         }
         let Some(replica) = self.table.leader(partition) else { return super::not_leader() };
-        let appended = replica.append_placed(context.now, &records);
+        let appended = replica.append_placed(context.now, &records, &arrivals);
         let high_watermark = replica.high_watermark();
         self.producer_memory.refresh(partition, Some(replica));
         self.touch(partition);

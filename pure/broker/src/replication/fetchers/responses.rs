@@ -122,7 +122,7 @@ impl Replication {
         }
         let high_watermark = Offset(data.high_watermark);
         let start_before = replica.log().map(log::Log::start_offset);
-        let appended = replica.append_fetched(
+        let appended = replica.append_replicated(
             now,
             &Fetched {
                 leader_epoch: requested.leader_epoch,
@@ -131,6 +131,7 @@ impl Replication {
                 high_watermark,
                 log_start_offset: Offset(data.log_start_offset),
             },
+            &wire::arrivals::read(&data.unknown_tagged_fields),
         );
         part.caught_up = replica.log().is_some_and(|log| log.end_offset() >= high_watermark);
         part.lag =

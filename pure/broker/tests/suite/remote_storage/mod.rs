@@ -10,7 +10,7 @@ mod markers;
 mod races;
 mod reads;
 mod replacement;
-mod restore;
+pub mod restore;
 mod restore_points;
 mod restored_groups;
 mod rules;

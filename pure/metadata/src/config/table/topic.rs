@@ -102,7 +102,7 @@ pub const TABLE: &[Definition] = &[
         .doc("Partition size above which the oldest segments are deleted, or -1 for no limit."),
     long("retention.ms", "604800000")
         .at_least(-1)
-        .doc("A segment is deleted once its newest record is older than this. -1 means no limit."),
+        .doc("A segment is deleted once its newest timestamp and its last arrival are older than this. -1 means no limit."),
     int("segment.bytes", "1073741824").at_least(1_048_576).doc(
         "Size at which a segment is rolled. A compacted segment can exceed it by up to half, because empty batches \
          are merged into the next segment that has records.",

@@ -34,6 +34,8 @@ struct Script {
     is_old: bool,
     /// The lookup of a timestamp finds nothing, as after a record with a higher one.
     hides_timestamps: bool,
+    /// The records are a backfill, and the source tells their arrival if it is asked.
+    is_backfill: bool,
 }
 
 #[derive(Clone, Default)]
@@ -49,8 +51,20 @@ impl World {
             Request::Metadata(_) => MetadataResponse::default().into(),
             Request::OffsetForLeaderEpoch(_) => OffsetForLeaderEpochResponse::default().into(),
             Request::ListOffsets(it) => self.list_offsets(it.topics[0].partitions[0].timestamp)?.into(),
-            Request::Fetch(it) => self.fetch(it.topics[0].partitions[0].fetch_offset, it.max_bytes == 1).into(),
-            Request::AppendMirrored(it) => self.append(it.partitions[0].records.as_ref()).into(),
+            Request::Fetch(it) => {
+                let mut response = self.fetch(it.topics[0].partitions[0].fetch_offset, it.max_bytes == 1);
+                if self.script.get().is_backfill && arrivals::is_requested(&it.unknown_tagged_fields) {
+                    let fields = &mut response.responses[0].partitions[0].unknown_tagged_fields;
+                    arrivals::write(fields, &[(Offset(0), Timestamp(7))]);
+                }
+                response.into()
+            }
+            Request::AppendMirrored(it) => {
+                for (offset, time) in arrivals::read(&it.partitions[0].unknown_tagged_fields) {
+                    self.appended.borrow_mut().push(format!("{offset} arrived at {}", time.0));
+                }
+                self.append(it.partitions[0].records.as_ref()).into()
+            }
             other => panic!("unexpected request: {other:?}"),
         })
     }
@@ -202,4 +216,10 @@ fn a_tail_that_the_source_shows_to_be_cleaned_becomes_a_gap() {
         assert_eq!(check(&[Script { records: 4, is_old, ..Script::default() }]), ["[0..4, gap 4..9] Copying"]);
         assert_eq!(check(&[Script { records: 0, is_old, ..Script::default() }]), ["[gap 0..9] Copying"]);
     }
+}
+
+#[test]
+fn the_arrival_of_a_backfill_is_passed_on() {
+    let backfill = Script { records: END, is_backfill: true, ..Script::default() };
+    assert_eq!(check(&[backfill]), ["[0 arrived at 7, 0..9] Copying"]);
 }

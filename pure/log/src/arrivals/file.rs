@@ -1,0 +1,132 @@
+//! Stores a log's arrivals in `vltava_arrivals`, which Kafka and earlier releases ignore, and recovers them.
+//!
+//! The file has the lines `copied TIME` and `arrival OFFSET TIME`, and last `crc32c HEX` of all before it. Readers ignore
+//! other lines.
+//!
+//! A sync job writes it, so it covers the records below the recovery point. Above it, a crash may have come first, and the
+//! modification time of a segment stands in. No other modification time is used, because a copy of the directory changes them.
+
+use super::{Arrival, Arrivals, precision_ms};
+use crate::{Disk, DiskFile, Error, ErrorKind, Log, Open, names};
+use std::collections::BTreeMap;
+use std::fmt::Write;
+use types::{Offset, Timestamp};
+
+const BYTES_MAX: usize = 64 << 10;
+
+/// The modification times of the unsynced segments by base offset, from before recovery has cut off a torn write.
+pub(crate) type LastWrites = BTreeMap<Offset, Timestamp>;
+
+/// The contents of the file, for a sync job to write.
+pub(crate) struct Unwritten {
+    path: String,
+    text: String,
+    version: u32,
+}
+
+impl Unwritten {
+    /// Returns the version, if it is durable. After a failure the records are still intact, and the next sync tries again.
+    pub(crate) fn write<D: Disk>(&self, disk: &D) -> Option<u32> {
+        disk.write_small(&self.path, self.text.as_bytes(), true).ok().map(|()| self.version)
+    }
+}
+
+impl<D: Disk> Log<D> {
+    pub(crate) fn unwritten_arrivals(&self) -> Option<Unwritten> {
+        let state = &self.arrivals;
+        (state.written != Some(state.version) && self.durability.has_directory()).then(|| Unwritten {
+            path: self.path_of(names::ARRIVALS),
+            text: encode(state.copied_until, state.table.steps()),
+            version: state.version,
+        })
+    }
+
+    pub(crate) fn arrivals_written(&mut self, version: u32) {
+        self.arrivals.written = Some(version);
+        if version != self.arrivals.version {
+            self.durability.sealed_changed();
+        }
+    }
+
+    /// Loads the file if it `exists`. It may lack the records from `uncertain_from` on.
+    pub(crate) fn load_arrivals(
+        &mut self,
+        now: Timestamp,
+        exists: bool,
+        (mut uncertain_from, last_writes): (Offset, &LastWrites),
+        notes: &mut Vec<String>,
+    ) -> Result<(), Error> {
+        if exists {
+            let path = self.path_of(names::ARRIVALS);
+            let bytes = match self.disk.read_small(&path, BYTES_MAX) {
+                Err(error) if error.kind == ErrorKind::TooManyFiles => return Err(error.into()),
+                read => read.unwrap_or_default(),
+            };
+            if let Some((copied_until, steps)) = decode(&bytes) {
+                self.arrivals.copied_until = copied_until;
+                // The last step goes on without a write, so its end is unknown.
+                self.arrivals.table.raise(&steps, Offset::ZERO..self.end);
+            } else {
+                let path = self.disk.describe(&path);
+                notes.push(format!("{path} is damaged; old records are retained from their segments' last change on"));
+                uncertain_from = Offset::ZERO;
+                self.arrivals_changed();
+            }
+        }
+        if self.expires_by_time() { self.estimate_arrivals(now, uncertain_from, last_writes) } else { Ok(()) }
+    }
+
+    fn estimate_arrivals(&mut self, now: Timestamp, from: Offset, last_writes: &LastWrites) -> Result<(), Error> {
+        let (precision_ms, known_until) = (precision_ms(&self.config), self.arrivals.known_until());
+        for at in self.segment_of(from)..self.segments.len() {
+            let segment = &self.segments[at];
+            let offsets = segment.base.max(from)..self.segment_end(at);
+            let is_unexplained = |written: Timestamp| {
+                written > known_until && written.0.saturating_sub(segment.max_timestamp.0) > precision_ms
+            };
+            if offsets.is_empty() || segment.bytes == 0 || segment.damage.is_some() || !is_unexplained(now) {
+                continue;
+            }
+            let modified = match last_writes.get(&segment.base) {
+                Some(time) => Some(*time),
+                None => Self::partition_dir(&self.disk, &self.identity)
+                    .open(segment.base, names::LOG, Open::Read)?
+                    .modified(),
+            };
+            if let Some(written) = modified.map(|time| time.min(now)).filter(|time| is_unexplained(*time)) {
+                self.raise_arrivals(&[(offsets.start, written)], offsets);
+            }
+        }
+        Ok(())
+    }
+}
+
+fn encode(copied_until: Timestamp, steps: &[Arrival]) -> String {
+    let mut text = format!("copied {}\n", copied_until.0);
+    for (offset, time) in steps {
+        writeln!(text, "arrival {offset} {}", time.0).expect("a string takes everything");
+    }
+    let checksum = checksum_line(&text);
+    text + &checksum
+}
+
+fn checksum_line(body: &str) -> String {
+    format!("crc32c {:08x}\n", record::crc32c(body.as_bytes()))
+}
+
+fn decode(bytes: &[u8]) -> Option<(Timestamp, Vec<Arrival>)> {
+    let text = std::str::from_utf8(bytes).ok()?;
+    let (body, checksum) = text.split_at(text.rfind("crc32c ")?);
+    if checksum != checksum_line(body) {
+        return None;
+    }
+    let (mut copied_until, mut steps) = (Timestamp::NONE, Vec::new());
+    for line in body.lines() {
+        match Vec::from_iter(line.split(' '))[..] {
+            ["copied", time, ..] => copied_until = Timestamp(time.parse().ok()?),
+            ["arrival", offset, time, ..] => steps.push((Offset(offset.parse().ok()?), Timestamp(time.parse().ok()?))),
+            _ => {}
+        }
+    }
+    (steps.len() <= Arrivals::STEPS_MAX).then_some((copied_until, steps))
+}
