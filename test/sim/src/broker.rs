@@ -310,6 +310,10 @@ impl Program for BrokerProgram {
         })
     }
 
+    fn set_time(&self, now: Now) {
+        self.disks.iter().for_each(|disk| disk.set_time(now.wall));
+    }
+
     fn has_blocked(&mut self) -> bool {
         let changes = self.frozen.as_ref().and_then(|frozen| frozen.changes.as_ref());
         changes.is_some_and(|changes| changes.try_iter().count() > 0)

@@ -151,6 +151,8 @@ pub trait Program {
     fn boot(&mut self, now: Now, seed: u64) -> Result<Vec<Self::Shard>, String>;
     /// Applies the effect of this kind of exit to the disk, after the shards are dropped.
     fn ended(&mut self, crash: Crash, rng: &mut Rng);
+    /// Tells the disks the time of the next input.
+    fn set_time(&self, _: Now) {}
     /// Whether a job waits for a frozen disk.
     fn is_frozen_for(&self, _: &<Self::Shard as Node>::Job) -> bool {
         false

@@ -2,7 +2,9 @@
 
 use super::{NewTopic, create};
 use crate::host::Host;
-use crate::tiered::{BACKED_UP, Entry, FIRST_DELETED_KEY, History, Scan, SharedHistory, TEMPORARY, TIERED, entries};
+use crate::tiered::{
+    BACKED_UP, BACKFILL_AGE_MS, Entry, FIRST_DELETED_KEY, History, Scan, SharedHistory, TEMPORARY, TIERED, entries,
+};
 use client::{Admin, Options, Target};
 use record::{Builder, Template};
 use std::collections::BTreeMap;
@@ -138,7 +140,8 @@ impl TieredClient {
             let mut value = (FIRST_NUMBER + history.sent).to_be_bytes().to_vec();
             value.resize(8 + usize::try_from(self.rng.below(60)).expect("small"), 0);
             let is_tombstone = place.topic == BACKED_UP && key >= FIRST_DELETED_KEY && self.rng.one_in(2);
-            let timestamp = Timestamp(self.now.wall.0 - self.rng.below(100).cast_signed());
+            let age_ms = if history.plan.is_backfill(history.sent) { BACKFILL_AGE_MS } else { 0 };
+            let timestamp = Timestamp(self.now.wall.0 - age_ms - self.rng.below(100).cast_signed());
             batch.append(timestamp, Some(&[key]), (!is_tombstone).then_some(value.as_slice()), &[]);
         }
         let batch = batch.finish();

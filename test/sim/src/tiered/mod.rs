@@ -20,6 +20,8 @@ pub const TIERED: &str = "tiered";
 pub const BACKED_UP: &str = "backed-up";
 /// Tiered, and deleted and created again and again.
 pub const TEMPORARY: &str = "temporary";
+/// How much older than their sending the timestamps of a backfill are. No run lasts half as long.
+pub const BACKFILL_AGE_MS: i64 = 8 * 86_400_000;
 /// Only the keys from this one on get tombstones.
 pub const FIRST_DELETED_KEY: u8 = 3;
 /// In a batch of its own.
@@ -37,6 +39,14 @@ pub struct Entry {
     pub timestamp: Timestamp,
     /// False for a marker.
     pub is_transactional: bool,
+}
+
+impl Entry {
+    /// A time that is not after the record's arrival.
+    fn sent_at(&self, now: Timestamp) -> Timestamp {
+        let is_backfill = now.0 - self.timestamp.0 > BACKFILL_AGE_MS / 2;
+        Timestamp(self.timestamp.0 + if is_backfill { BACKFILL_AGE_MS } else { 0 })
+    }
 }
 
 pub fn entries(batches: &[u8]) -> Vec<(Header, Offset, Entry)> {
@@ -71,6 +81,14 @@ pub struct Plan {
     pub retention: Option<Limit>,
     pub local_retention: Limit,
     pub pace_ms: u64,
+}
+
+impl Plan {
+    /// Whether the record with this number gets an old timestamp. They come in runs, so that they fill whole segments.
+    pub fn is_backfill(&self, number: u64) -> bool {
+        let has_backfills = matches!(self.retention, Some(Limit::Ms(ms)) if !ms.is_multiple_of(3));
+        has_backfills && number / 32 % 4 != 3
+    }
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -233,7 +251,7 @@ impl History {
         found
     }
 
-    /// The log start offset rises only by DeleteRecords and retention.
+    /// The log start offset rises only by DeleteRecords and retention, which counts from the arrival of a backfill.
     pub fn saw_start(&mut self, (topic, partition): (&str, TopicPartition), start: Offset, now: Timestamp) {
         let history = self.partitions.entry(partition).or_default();
         history.start = history.start.max(start);
@@ -244,7 +262,7 @@ impl History {
             None => false,
             Some(Limit::Ms(ms)) => {
                 let mut deleted = history.known.range(history.deleted_before..start);
-                deleted.all(|(_, entry)| now.0.abs_diff(entry.timestamp.0) >= ms)
+                deleted.all(|(_, entry)| now.0.abs_diff(entry.sent_at(now).0) >= ms)
             }
             // The audit checks what is left.
             Some(Limit::Bytes(_)) => true,

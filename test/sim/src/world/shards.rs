@@ -231,6 +231,7 @@ impl<P: Program, A: Actor> World<P, A> {
         let server = &mut self.processes[process];
         let slot = &mut server.shards[usize::from(shard.0)];
         let mut outputs = std::mem::take(&mut self.outputs);
+        server.program.set_time(now);
         slot.node.handle(now, input, &mut outputs);
         if server.program.has_blocked() {
             (slot.blocked, slot.stalled_until) = (Some(outputs), Instant(u64::MAX));
