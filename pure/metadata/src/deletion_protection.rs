@@ -1,4 +1,4 @@
-//! Decides which topics must not be deleted.
+//! Decides which topics must not be deleted, and which must not get more partitions.
 //!
 //! The controller checks every deletion. A broker also checks internal topics before it forwards a request, because the
 //! controller may lack the broker's static settings, or run a release without them.
@@ -34,18 +34,33 @@ pub fn check(image: &Image, settings: &Settings, topic: &Text) -> Result<(), Ref
 
 /// Fails if this node's settings protect the topic.
 pub fn check_internal(settings: &Settings, topic: &str) -> Result<(), Refused> {
+    let Some((origin, remedy)) = protection(settings, topic) else { return Ok(()) };
+    refuse!(TOPIC_DELETION_DISABLED, "Topic '{topic}' is protected by {origin}. To delete it, first {remedy}.")
+}
+
+/// Groups and transactional ids are mapped to partitions by their hash, and the registry reads only one partition.
+pub(crate) fn check_added_partitions(settings: &Settings, topic: &str) -> Result<(), Refused> {
+    let Some((origin, remedy)) = protection(settings, topic) else { return Ok(()) };
+    refuse!(
+        POLICY_VIOLATION,
+        "Topic '{topic}' is protected by {origin}: with more partitions, the state in it would be lost. To add them anyway, first \
+         {remedy}."
+    )
+}
+
+/// The setting that protects an internal topic, and how to lift it.
+fn protection(settings: &Settings, topic: &str) -> Option<(String, String)> {
     if !is_internal(settings, topic) || !settings.protects_internal_topics() {
-        return Ok(());
+        return None;
     }
     let (node, source) = (settings.node_id(), settings.source(BROKER_SETTING));
     let broker = if source == Source::DynamicBroker { node.to_string() } else { "default".to_owned() };
     let origin =
         if source == Source::StaticBroker { format!(" in the configuration of node {node}") } else { String::new() };
-    refuse!(
-        TOPIC_DELETION_DISABLED,
-        "Topic '{topic}' is protected by {BROKER_SETTING}{origin}. To delete it, first run `vltava config alter --broker \
-         {broker} {BROKER_SETTING}=false`."
-    )
+    Some((
+        format!("{BROKER_SETTING}{origin}"),
+        format!("run `vltava config alter --broker {broker} {BROKER_SETTING}=false`"),
+    ))
 }
 
 impl Settings {

@@ -17,6 +17,7 @@ pub mod controller;
 pub mod cordon;
 pub mod dead_letters;
 mod decoding;
+pub mod default_replication;
 pub mod deletion_protection;
 mod delta;
 pub mod feature_support;

@@ -121,6 +121,12 @@ impl<'a> Placer<'a> {
     }
 }
 
+/// The highest replication factor that `Placer` can place.
+pub(crate) fn capacity(image: &Image) -> usize {
+    let has_place = |broker: &&Broker| is_usable(image, broker) || broker.fenced && !is_cordoned(image, broker);
+    image.brokers().filter(has_place).count()
+}
+
 /// Whether a broker may be given replicas, regardless of fencing.
 pub(crate) fn is_usable(image: &Image, broker: &Broker) -> bool {
     !broker.in_controlled_shutdown && !is_cordoned(image, broker)

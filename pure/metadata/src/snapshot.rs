@@ -31,6 +31,7 @@ impl Image {
         let configs = self.configured().flat_map(|(resource, overrides)| {
             overrides.iter().map(|(name, value)| config_record(resource.kind, &resource.name, name, Some(value)))
         });
+        let configs = configs.chain(self.replication().records());
         let mut tail = Vec::new();
         if self.next_producer_id() != ProducerId::default() {
             let next_producer_id = self.next_producer_id().0;

@@ -108,6 +108,8 @@ pub(crate) const CONFIRMED_SOLE_LEADERS: Capability = Capability { name: "the co
 pub(crate) const DEFAULT_FOLLOWER_FETCHING: Capability = Capability { name: "follower fetching by default", level: 5 };
 /// Older releases would deliver by Kafka's defaults, and would not authorize a default dead-letter topic as its source.
 const SAFE_QUEUES: Capability = Capability { name: "the safe defaults of share groups", level: 7 };
+/// Older controllers would give new topics one replica, and take an implied `min.insync.replicas` for an explicit one.
+pub(crate) const DEFAULT_REPLICATION: Capability = Capability { name: "replication by default", level: 7 };
 /// Kafka before 4.4 can neither serve the request nor read its record.
 pub const CONTROLLER_UNREGISTRATION: Capability = Capability { name: "controller unregistration", level: 3 };
 const KAFKA_4_4_METADATA: Capability = Capability { name: "a metadata.version above 30", level: 3 };

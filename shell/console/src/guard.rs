@@ -124,6 +124,7 @@ mod tests {
             proxies: Default::default(),
             node: None,
             registry: Err(String::new()),
+            registry_topic: String::new(),
         };
         let request = Request::builder().header(header::HOST, host).body(Default::default()).expect("a valid header");
         check_client(&options, peer.parse().expect("an address"), &request).ok()

@@ -26,6 +26,8 @@ pub struct Options {
     pub node: Option<Box<dyn LocalNode>>,
     /// Or why there is none.
     pub registry: Result<Registry, String>,
+    /// The topic that holds the schemas. The console treats it as internal, although brokers do not report it so.
+    pub registry_topic: String,
 }
 
 /// The schema registry. No request can choose another.

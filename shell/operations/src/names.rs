@@ -1,5 +1,6 @@
 //! Kafka's names for internal topics, quotas, SCRAM mechanisms and transaction states.
 
+pub use metadata::default_replication::UNREPLICATED;
 pub use metadata::names::{CONSUMER_OFFSETS, SHARE_GROUP_STATE, TRANSACTION_STATE, is_internal};
 
 /// Kafka's quota names. The last is for IP addresses, and the others are for users and clients.
@@ -16,3 +17,6 @@ pub const SCRAM_MECHANISMS: [&str; 2] = ["SCRAM-SHA-256", "SCRAM-SHA-512"];
 
 /// Kafka's names for the states of a transaction that has begun and not completed.
 pub const OPEN_TRANSACTION_STATES: [&str; 3] = ["Ongoing", "PrepareCommit", "PrepareAbort"];
+
+/// The default topic of Vltava's schema registry and of others.
+pub const SCHEMAS: &str = "_schemas";

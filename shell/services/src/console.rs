@@ -46,6 +46,7 @@ pub fn prepare(config: &Config, front: Option<Front>) -> Option<(Extension, Bann
     let (listeners, id) = (config.listeners.clone(), config.settings.node_id().0);
     let authorizer = Authorizer::of(&config.settings);
     let registry = own_registry(config, front, has_sign_in);
+    let registry_topic = config.settings.shown("vltava.schema.registry.topic").unwrap_or_default().to_string();
     let extension = move |addresses: &[SocketAddr], view| {
         let node = Node { id, view, authorizer, listener: console.listener.clone().ok() };
         web_console::router(Options {
@@ -58,6 +59,7 @@ pub fn prepare(config: &Config, front: Option<Front>) -> Option<(Extension, Bann
             session_lifetime: console.session_lifetime,
             node: Some(Box::new(node)),
             registry,
+            registry_topic,
         })
     };
     Some((Box::new(extension), banner))

@@ -61,7 +61,7 @@ def recipe():
     workstation.run(f"vltava topic create pay {ADMIN}; echo salary | vltava produce pay {ADMIN}")
     workstation.run(f"vltava acl allow alice --consume pay --group pay {ADMIN}")
     workstation.run(f"vltava consume pay --group pay --from-beginning --exit-at-end {ADMIN}")
-    settings = workstation.run(f"vltava config describe --broker default {ADMIN}")
+    settings = workstation.run(f"vltava config describe --topic pay --all {ADMIN}")
     assert re.search(r"min.insync.replicas\W+2\b", settings), settings
     workstation.refuse("vltava topic list --bootstrap kafka-1.example.com:9092 --timeout 3", "--command-config")
     first.expect("sudo cat /var/log/vltava/audit.json", "User:admin")
@@ -146,11 +146,6 @@ def start_before_configuring():
         node.expect(JOURNAL, "a new node needs an empty one")
         follow("Start over", node)
     follow("4")
-    # Node 1 has kept the default of its first start.
-    fix = "vltava config alter --broker default min.insync.replicas=2"
-    second.expect(JOURNAL, fix)
-    workstation.expect(DOCTOR, fix)
-    workstation.run(f"{fix} {ADMIN}")
     check_healthy()
 
 

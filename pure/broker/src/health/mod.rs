@@ -7,6 +7,7 @@ mod deleted_topics;
 mod foreign_cluster;
 mod refused_clients;
 mod registry_memory;
+mod single_replica;
 mod unauthenticated_clients;
 
 use crate::context::{Context, Deadline};
@@ -39,12 +40,13 @@ pub(crate) struct Health {
 
 impl Health {
     /// Runs the checks of the whole node. Only shard 0 calls it.
-    pub fn node_issues(&self, context: &Context, voters: &[NodeId]) -> Vec<HealthIssue> {
+    pub fn node_issues(&self, context: &Context, voters: &[NodeId], is_active_controller: bool) -> Vec<HealthIssue> {
         let mut found = Vec::from_iter(self.deleted_topics.health_issue(context));
         found.extend(paused_retention(context));
         found.extend(self.configuration.health_issues());
         found.extend(configuration::ignored_voters(context, voters));
         found.extend(registry_memory::registry_memory(context));
+        found.extend(is_active_controller.then(|| single_replica::single_replica(context)).flatten());
         found
     }
 

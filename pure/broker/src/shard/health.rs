@@ -34,7 +34,8 @@ impl Shard {
                 all.extend(self.conditions.probes.health_issues(&self.context));
             }
             all.extend(self.backups.health_issues(&self.context));
-            all.extend(self.health.node_issues(&self.context, &self.membership.voter_ids()));
+            let is_active_controller = self.membership.active_epoch().is_some();
+            all.extend(self.health.node_issues(&self.context, &self.membership.voter_ids(), is_active_controller));
             all.extend(self.clock_check.health_issue(&self.context));
         }
         all.extend(self.coordinators.health_issues(&self.context));

@@ -50,7 +50,7 @@ fn check_refused(brokers: &mut Brokers, topic_id: Uuid, advice: &str) {
 fn the_file_of_either_node_protects_the_internal_topics() {
     // With a bucket, the request is held for the last uploads.
     for (node, settings) in [(1, &[][..]), (2, &[]), (2, &[URL])] {
-        let brokers = &mut start(settings, &[(node, BROKER_SETTING, "true")]);
+        let brokers = &mut start(settings, &[(node, BROKER_SETTING, "true"), (3 - node, BROKER_SETTING, "false")]);
         for id in INTERNAL.map(|name| create(brokers, name)) {
             check_refused(
                 brokers,
@@ -75,7 +75,7 @@ fn a_replacement_of_all_configs_lifts_a_protection_only_by_name() {
         (Broker, "", BROKER_SETTING, "config alter --broker default"),
         (Broker, "2", BROKER_SETTING, "config alter --broker 2"),
     ] {
-        let brokers = &mut start(&[("vltava.schema.registry.topic", "own")], &[]);
+        let brokers = &mut start(&[("vltava.schema.registry.topic", "own"), (BROKER_SETTING, "false")], &[]);
         let id = create(brokers, "own");
         alter_configs(brokers, 2, (kind, resource), &[(setting, "TRUE")]).unwrap();
         for change in [("compression.type", "lz4"), (setting, "false")] {
@@ -101,7 +101,7 @@ fn a_replacement_of_all_configs_lifts_a_protection_only_by_name() {
 
 #[test]
 fn the_deletion_of_an_internal_topic_is_reported_although_it_is_created_again() {
-    let brokers = &mut start(&[], &[]);
+    let brokers = &mut start(&[(BROKER_SETTING, "false")], &[]);
     for name in ["t", INTERNAL[0]] {
         create(brokers, name);
         assert!(delete(brokers, 5, &[name]).is_empty());

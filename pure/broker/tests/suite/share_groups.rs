@@ -413,7 +413,7 @@ fn deleting_a_topic_deletes_its_state() {
 #[test]
 fn a_deleted_state_topic_is_initialized_again() {
     for restarts in [true, false] {
-        let mut brokers = single_broker(&[]);
+        let mut brokers = single_broker(&[("vltava.internal.topics.deletion.protection", "false")]);
         let mut client = Client::of(&mut brokers);
         let (mut epoch, _) = client.join("a");
         delete_topic(client.brokers, STATE);

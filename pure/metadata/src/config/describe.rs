@@ -4,8 +4,11 @@ use super::definition::{Definition, Kind, UpdateMode};
 use super::{Overrides, Resource, ResourceKind, Settings, Source, definitions, listener, topic};
 use crate::Refused;
 use crate::api_error::refuse;
+use crate::default_replication::{self, IMPLIED_MINIMUM, MINIMUM, UNREPLICATED};
 use crate::image::Image;
 use types::{ErrorCode, Text};
+
+const DEFAULT_FACTOR: &str = "default.replication.factor";
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ConfigEntry {
@@ -43,15 +46,24 @@ pub fn describe(
         Some(names) => names.iter().any(|name| *name == definition.name),
         None => !definition.internal || resource.kind == ResourceKind::Topic && set.contains_key(definition.name),
     };
+    let topic = image.topic_by_name(&resource.name).filter(|_| resource.kind == ResourceKind::Topic);
+    let implies_minimum = topic.is_some_and(|topic| image.implies_minimum(topic));
     let entries = definitions(resource.kind).filter(wanted).map(|definition| match resource.kind {
-        ResourceKind::Topic => topic_entry(settings, set, definition),
+        ResourceKind::Topic => topic_entry(settings, set, definition, implies_minimum),
+        // Applications such as Debezium read it, and ask for that many replicas.
+        ResourceKind::Broker if definition.name == DEFAULT_FACTOR && !settings.is_set(DEFAULT_FACTOR) => {
+            default_entry(definition, true, default_replication::factor(image, settings).to_string().into())
+        }
         ResourceKind::Broker | ResourceKind::BrokerLogger => broker_entry(settings, resource, definition),
         ResourceKind::ClientMetrics => dynamic_entry(set, definition, Source::ClientMetrics, Vec::new()),
         ResourceKind::Group => group_entry(image, settings, set, definition),
     });
     let mut prefixed = if resource.kind == ResourceKind::Broker { listener_entries(settings) } else { Vec::new() };
     prefixed.retain(|entry| names.is_none_or(|names| names.contains(&entry.name)));
-    let entries = entries.chain(prefixed);
+    let asked = topic.filter(|_| names.is_some_and(|names| names.iter().any(|name| *name == UNREPLICATED)));
+    let unreplicated =
+        asked.map(|topic| unreplicated_entry(default_replication::is_unreplicated(image, settings, topic)));
+    let entries = entries.chain(prefixed).chain(unreplicated);
     // The cluster-wide default resource lists only the configs that were set on it.
     let all_brokers = resource.kind == ResourceKind::Broker && resource.name.is_empty();
     Ok(entries.filter(|entry| !all_brokers || entry.source == Source::DynamicDefaultBroker).collect())
@@ -82,12 +94,33 @@ fn check(resource: &Resource, image: &Image, settings: &Settings) -> Result<(), 
 }
 
 /// A topic's configs for the CreateTopics response, which omits synonyms.
-pub(crate) fn topic_entries(settings: &Settings, set: &Overrides) -> Vec<ConfigEntry> {
+pub(crate) fn topic_entries(settings: &Settings, set: &Overrides, implies_minimum: bool) -> Vec<ConfigEntry> {
     let described = definitions(ResourceKind::Topic).filter(|definition| !definition.internal);
-    described.map(|definition| topic_entry(settings, set, definition)).collect()
+    described.map(|definition| topic_entry(settings, set, definition, implies_minimum)).collect()
 }
 
-fn topic_entry(settings: &Settings, set: &Overrides, definition: &Definition) -> ConfigEntry {
+/// A default that depends on the cluster.
+fn default_entry(definition: &Definition, read_only: bool, value: Text) -> ConfigEntry {
+    entry(definition, read_only, vec![(definition.name, Source::Default, value)])
+}
+
+fn unreplicated_entry(is_unreplicated: bool) -> ConfigEntry {
+    ConfigEntry {
+        name: Text::from_static(UNREPLICATED),
+        value: Some(is_unreplicated.to_string().into()),
+        source: Source::Default,
+        read_only: true,
+        sensitive: false,
+        kind: Kind::Boolean,
+        documentation: "Whether the health code single_replica names this topic.",
+        synonyms: Vec::new(),
+    }
+}
+
+fn topic_entry(settings: &Settings, set: &Overrides, definition: &Definition, implies_minimum: bool) -> ConfigEntry {
+    if implies_minimum && definition.name == MINIMUM {
+        return default_entry(definition, false, Text::from_static(IMPLIED_MINIMUM));
+    }
     let names = topic::synonyms(definition.name).iter().map(|fallbacks| fallbacks.name);
     let fallbacks = topic::synonym_values(settings, &names.collect::<Vec<_>>());
     let value = topic::effective_text(settings, set, definition).map(|value| definition.canonical(&value));

@@ -62,6 +62,7 @@ const fn ours(name: &'static str, value: &'static str, why: &'static str) -> Our
 /// with fewer replicas where there are fewer brokers.)
 pub const OUR_DEFAULTS: &[OurDefault] = &[
     ours("controller.listener.names", "CONTROLLER", "required in Kafka; a Vltava node starts without configuration"),
+    ours("default.replication.factor", "3", "a topic survives the loss of a disk"),
     ours(
         "group.initial.rebalance.delay.ms",
         "250",

@@ -207,7 +207,7 @@ impl Settings {
     }
 
     /// Whether the setting has a static value, or a dynamic one for this node alone.
-    pub(super) fn is_set_for_node(&self, name: &str) -> bool {
+    pub(crate) fn is_set_for_node(&self, name: &str) -> bool {
         self.layers[0].contains_key(name) || self.layers[2].contains_key(name)
     }
 

@@ -110,8 +110,8 @@ pub enum Command {
         partitions: Vec<Reassignment>,
         allow_replication_factor_change: bool,
     },
-    /// Adds replicas to internal topics that have fewer than configured, where brokers for them are running.
-    RaiseInternalReplication,
+    /// Adds replicas to the topics that were created while the cluster had too few brokers, where brokers for them are running.
+    RaiseReplication,
     /// Starts and cancels the balancer's moves, and completes decommissions.
     MoveReplicas(crate::balancer::Orders),
     /// Appends a `NoOpRecord` if there are Kafka nodes, which measure their metadata lag by the age of the last record.

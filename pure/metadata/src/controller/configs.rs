@@ -4,6 +4,7 @@ use super::elections::reconsider_configured;
 use super::{ConfigChange, config_changes, min_isr, repeated};
 use crate::api_error::refuse;
 use crate::config::{self, Overrides, Resource, ResourceKind, Settings};
+use crate::default_replication::{self, IMPLIED_MINIMUM, MINIMUM, Replication};
 use crate::generated::Record;
 use crate::image::Image;
 use crate::names;
@@ -44,7 +45,7 @@ fn affects_leaders(record: &Record) -> bool {
     let Record::Config(config) = record else {
         return false;
     };
-    [min_isr::MINIMUM, "unclean.leader.election.enable"].contains(&config.name.as_str())
+    [MINIMUM, "unclean.leader.election.enable"].contains(&config.name.as_str())
 }
 
 fn alter_one(
@@ -55,8 +56,11 @@ fn alter_one(
 ) -> Result<Vec<Record>, Refused> {
     check_name(image, resource)?;
     let empty = Overrides::new();
-    let current = image.overrides(resource).unwrap_or(&empty);
-    let next = match change {
+    let stored = image.overrides(resource).unwrap_or(&empty);
+    let topic = image.topic_by_name(&resource.name).filter(|_| resource.kind == ResourceKind::Topic);
+    let explicit = topic.map(|topic| image.explicit_overrides(topic));
+    let current = explicit.as_ref().unwrap_or(stored);
+    let mut next = match change {
         ConfigChange::Refused(refused) => return Err(refused.clone()),
         ConfigChange::Replace(given) => {
             let mut next = config::replace(settings, resource, given)?;
@@ -76,7 +80,15 @@ fn alter_one(
     kafka.map_or(Ok(()), |kafka| kafka.check_configs(resource, current, &next))?;
     remote_storage::check_change(settings, kafka, resource, (current, &next))?;
     let resource = Resource { kind: resource.kind, name: resource.name.detached() };
-    let records = config_changes(&resource, current, &next);
+    let mut records = Vec::from_iter(min_isr::choice(image, &resource, change, &next));
+    if let Some(topic) = topic.filter(|topic| image.implies_minimum(topic)) {
+        if next.contains_key(MINIMUM) {
+            records.push(default_replication::record(topic.id, Some(Replication::Settled { implies_minimum: false })));
+        } else {
+            next.insert(MINIMUM.into(), IMPLIED_MINIMUM.into());
+        }
+    }
+    records.extend(config_changes(&resource, stored, &next));
     upgrade::check_records(image.finalized_level(), &records)?;
     Ok(records)
 }

@@ -5,7 +5,7 @@ use crate::api_error::refuse;
 use crate::config::{Overrides, Resource, Settings, TopicConfig};
 use crate::generated::{Record, RemoveTopicRecord};
 use crate::image::{Image, Topic};
-use crate::{Refused, deletion_protection, registry_topic};
+use crate::{Refused, default_replication, deletion_protection, registry_topic};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use types::{ErrorCode, TopicId};
@@ -26,6 +26,7 @@ pub(super) fn delete(image: &Image, settings: &Settings, topics: &[TopicName]) -
             // name.
             let set = image.topic_overrides(&topic.name);
             records.extend(config_changes(&Resource::topic(topic.name.clone()), set, &Overrides::new()));
+            records.extend(image.replication().get(topic.id).map(|_| default_replication::record(topic.id, None)));
             records.push(Record::RemoveTopic(RemoveTopicRecord { topic_id: topic.id, ..Default::default() }));
             // No registry writes to a topic that is not compacted, such as one that a client created by accident.
             if registry_topic::is_named(settings, &topic.name)

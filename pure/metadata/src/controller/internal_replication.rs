@@ -34,23 +34,28 @@ pub(super) fn plan(image: &Image, settings: &Settings) -> Vec<Reassignment> {
         let is_known = settings.has(setting) || image.broker(settings.node_id()).is_some();
         let wanted = configured(settings, setting);
         if is_known && brokers.len() >= wanted.min(FAULT_TOLERANT) && chosen(image, topic.id).is_none() {
-            planned.extend(raise(image, topic, &brokers, wanted.min(brokers.len())));
+            let mut load = BTreeMap::new();
+            for replica in topic.partitions.iter().flat_map(|partition| &partition.replicas) {
+                *load.entry(*replica).or_default() += 1;
+            }
+            planned.extend(raise(image, topic, &brokers, wanted.min(brokers.len()), &mut load));
         }
     }
     planned
 }
 
-/// Adds replicas in the racks, and then on the brokers, that have the fewest. Leaders stay where they are.
-fn raise(image: &Image, topic: &Topic, brokers: &[&Broker], factor: usize) -> Vec<Reassignment> {
-    let mut load: BTreeMap<NodeId, usize> = BTreeMap::new();
-    for replica in topic.partitions.iter().flat_map(|partition| &partition.replicas) {
-        *load.entry(*replica).or_default() += 1;
-    }
-    let mut planned = Vec::new();
-    for (index, partition) in (0..).map(PartitionIndex).zip(&topic.partitions) {
-        if partition.replicas.len() >= factor || partition.is_reassigning() || partition.leader.is_none() {
-            continue;
-        }
+/// Adds replicas in the racks that have the fewest, and then on the brokers with the least `load`. Leaders stay where they are.
+pub(super) fn raise(
+    image: &Image,
+    topic: &Topic,
+    brokers: &[&Broker],
+    factor: usize,
+    load: &mut BTreeMap<NodeId, usize>,
+) -> impl Iterator<Item = Reassignment> {
+    let partitions = (0..).map(PartitionIndex).zip(&topic.partitions);
+    let lacking =
+        partitions.filter(move |(_, it)| it.replicas.len() < factor && !it.is_reassigning() && it.leader.is_some());
+    lacking.map(move |(index, partition)| {
         let mut replicas = partition.replicas.clone();
         while replicas.len() < factor {
             let cost = |broker: &&&Broker| {
@@ -61,9 +66,8 @@ fn raise(image: &Image, topic: &Topic, brokers: &[&Broker], factor: usize) -> Ve
             *load.entry(best.id).or_default() += 1;
             replicas.push(best.id);
         }
-        planned.push(Reassignment { topic: topic.name.clone(), partition: index, replicas: Some(replicas) });
-    }
-    planned
+        Reassignment { topic: topic.name.clone(), partition: index, replicas: Some(replicas) }
+    })
 }
 
 /// Records the operator's choice if an internal topic is created with fewer replicas than the cluster could hold.

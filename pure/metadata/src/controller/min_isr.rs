@@ -4,16 +4,52 @@
 //! value would acknowledge records that an eligible replica lacks. So the default is stored in the metadata, and
 //! brokers cannot override it statically or dynamically.
 
+use super::ConfigChange;
 use super::partition_change::keeps_eligible;
 use crate::Refused;
 use crate::api_error::refuse;
-use crate::cluster_state::broker_config_record;
-use crate::config::{Overrides, Resource, ResourceKind, Settings};
+use crate::cluster_state::{self, broker_config_record};
+use crate::config::{Operation, Overrides, Resource, ResourceKind, Settings};
+use crate::default_replication::MINIMUM;
 use crate::generated::Record;
 use crate::image::Image;
 use types::Text;
 
-pub(super) const MINIMUM: &str = "min.insync.replicas";
+/// The key in `cluster_state` that tells a cluster-wide 1 that an operator has set from the one that `unify` stores by default.
+const CHOSEN: &str = "vltava.min.insync.replicas.chosen";
+
+/// Whether a broker setting must apply to the topics that have no minimum of their own, instead of an implied one.
+pub(super) fn is_explicit(image: &Image, settings: &Settings) -> bool {
+    if keeps_eligible(image) {
+        let is_static = settings.is_set_for_node(MINIMUM) && settings.overruled(MINIMUM).is_none();
+        return settings.get(setting!(MINIMUM)) != 1 || is_static || cluster_state::get(image, CHOSEN).is_some();
+    }
+    let overrides = |id: types::NodeId| image.overrides(&Resource::new(ResourceKind::Broker, id.to_string()));
+    // The settings of a controller-only node say nothing about what the brokers were configured with.
+    settings.has(setting!(MINIMUM))
+        || image.broker(settings.node_id()).is_none()
+        || image.brokers().any(|broker| overrides(broker.id).is_some_and(|set| set.contains_key(MINIMUM)))
+}
+
+/// Records that a change sets the cluster-wide value to 1. AlterConfigs must repeat every value, so there only a new one counts.
+pub(super) fn choice(image: &Image, resource: &Resource, change: &ConfigChange, next: &Overrides) -> Option<Record> {
+    let is_set = match change {
+        ConfigChange::Incremental(all) => {
+            all.iter().any(|(name, it)| *name == *MINIMUM && matches!(it, Operation::Set(_)))
+        }
+        ConfigChange::Replace(_) | ConfigChange::Refused(_) => {
+            image.overrides(resource).and_then(|current| current.get(MINIMUM)) != next.get(MINIMUM)
+        }
+    };
+    let is_one = next.get(MINIMUM).is_some_and(|value| value.trim().parse() == Ok(1));
+    let is_cluster = resource.kind == ResourceKind::Broker && resource.name.is_empty();
+    (is_set && is_one && is_cluster && cluster_state::get(image, CHOSEN).is_none())
+        .then(|| cluster_state::record(CHOSEN, Some(1)))
+}
+
+pub(super) fn is_choice(record: &Record) -> bool {
+    cluster_state::set_by(record, CHOSEN).is_some()
+}
 
 /// The records that establish a single value, if none is stored yet or a broker overrides it. The highest value known
 /// to this controller wins, so that no durability guarantee is weakened.

@@ -44,7 +44,7 @@ pub(super) fn recreate(
     rng: &mut Rng,
 ) -> Result<Vec<Record>, Refused> {
     let (topic, entry) = find(image, link, id)?;
-    let configs = image.topic_overrides(&topic.name).clone();
+    let configs = image.explicit_overrides(topic);
     let replicas = topic.partitions.iter().map(|partition| partition.target_replicas().collect());
     let new = NewTopic {
         name: topic.name.clone(),

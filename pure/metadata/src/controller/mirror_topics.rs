@@ -1,9 +1,9 @@
 //! Creates a link's topics, follows their partitions and settings, and keeps everyone else from changing those.
 
-use super::min_isr::MINIMUM;
 use super::{NewPartitions, NewTopic, config_changes, partitions, topics};
 use crate::api_error::refuse;
 use crate::config::{self, Overrides, Resource, ResourceKind, Settings};
+use crate::default_replication::{self, MINIMUM};
 use crate::mirror::{DIVERGED, Link, MirroredTopic, Phase, SourceTopic, stop_record, topic_record};
 use crate::{Image, Record, Refused, Topic, registry_topic, remote_storage};
 use types::{PartitionIndex, Rng, Text, Timestamp, TopicPartition};
@@ -95,7 +95,7 @@ impl Sync<'_> {
 
     fn new_topic(&self, source: &SourceTopic) -> NewTopic {
         let brokers = i16::try_from(self.image.brokers().count()).unwrap_or(i16::MAX);
-        let default = i16::try_from(self.settings.get(setting!("default.replication.factor"))).unwrap_or(i16::MAX);
+        let default = default_replication::factor(&self.image, self.settings);
         let replication_factor =
             self.link.spec.replication_factor.unwrap_or(source.replication_factor.min(brokers).max(default));
         let mut configs = self.controlled(source);
@@ -106,10 +106,11 @@ impl Sync<'_> {
             configs.entry(MINIMUM.into()).or_insert(minimum.to_string().into());
         }
         let configs = configs.into_iter().map(|(name, value)| (name, Some(value))).collect();
+        let is_default = self.link.spec.replication_factor.is_none() && replication_factor == default;
         NewTopic {
             name: source.name.clone(),
             partitions: source.partitions,
-            replication_factor,
+            replication_factor: if is_default { -1 } else { replication_factor },
             configs,
             ..NewTopic::default()
         }

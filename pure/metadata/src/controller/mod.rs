@@ -12,6 +12,7 @@ mod command;
 mod conditions;
 mod configs;
 mod controllers;
+mod default_replication;
 mod delete;
 mod directories;
 mod elections;
@@ -142,11 +143,17 @@ impl Controller {
         records.extend(backup_history::acceptance_record(&self.image, &records));
         let (level, had_vltava) = (self.image.finalized_level(), self.image.has_run_vltava());
         let has_past = self.image.topic_count() > 0 || self.image.brokers().next().is_some();
-        let before = records.iter().any(|record| matches!(record, Record::Config(_))).then(|| self.image.clone());
+        let has_configs = records.iter().any(|record| matches!(record, Record::Config(_)));
+        let affects_replication = records.iter().any(default_replication::is_affected_by);
+        let before = (has_configs || affects_replication).then(|| self.image.clone());
         self.apply(&records);
-        let ownership = before.and_then(|before| remote_storage::ownership(&before, &self.image, &records));
+        let configured = before.as_ref().filter(|_| has_configs);
+        let ownership = configured.and_then(|before| remote_storage::ownership(before, &self.image, &records));
         self.apply(ownership.as_slice());
         records.extend(ownership);
+        if let Some(before) = before.filter(|_| affects_replication) {
+            self.follow_replication(&before, command, &mut records);
+        }
         let preserved = finalize::preserve(level, had_vltava, &self.image);
         let followed = preserved.or_else(|| finalize::advise(level, has_past, &self.image));
         let is_new = !has_past && !had_vltava;
@@ -161,6 +168,19 @@ impl Controller {
         Decision { records, reply }
     }
 
+    /// Extends a decision that was just applied by its effects on default replication.
+    fn follow_replication(&mut self, before: &Image, command: &Command, records: &mut Vec<Record>) {
+        let followed = default_replication::follow(before, &self.image, &self.settings, command, records);
+        self.apply(&followed);
+        let removes_minimum = followed.iter().any(|it| matches!(it, Record::Config(config) if config.value.is_none()));
+        records.extend(followed);
+        if removes_minimum {
+            let reconsidered = default_replication::reconsider(before, &self.image, &self.settings);
+            self.apply(&reconsidered);
+            records.extend(reconsidered);
+        }
+    }
+
     fn dispatch(&mut self, command: &Command, rng: &mut Rng) -> (Vec<Record>, Reply) {
         let (image, settings) = (&self.image, &self.settings);
         match command {
@@ -170,7 +190,7 @@ impl Controller {
             }
             Command::DeleteTopics { topics } => replying(delete::delete(image, settings, topics), Reply::DeleteTopics),
             Command::CreatePartitions { topics, validate_only } => {
-                let (records, created) = partitions::create(image, topics, rng);
+                let (records, created) = partitions::create(image, settings, topics, rng);
                 (kept(records, *validate_only), Reply::CreatePartitions(created))
             }
             Command::AlterConfigs { changes, validate_only } => {
@@ -267,11 +287,12 @@ impl Controller {
                 (Vec::from_iter(is_needed.then(|| Record::NoOp(NoOpRecord::default()))), Reply::AdvanceIdleLog)
             }
             // Kafka's controller would not record a replication factor that the operator chooses.
-            Command::RaiseInternalReplication if self.oldest_kafka().is_some() => {
+            Command::RaiseReplication if self.oldest_kafka().is_some() => {
                 (Vec::new(), Reply::AlterPartitionReassignments(Vec::new()))
             }
-            Command::RaiseInternalReplication => {
-                let planned = internal_replication::plan(image, settings);
+            Command::RaiseReplication => {
+                let mut planned = internal_replication::plan(image, settings);
+                planned.extend(default_replication::plan(image, settings));
                 replying(reassignments::alter(image, settings, &planned, true), Reply::AlterPartitionReassignments)
             }
             Command::UpdateFeatures { updates, validate_only } => {

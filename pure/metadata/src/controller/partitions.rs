@@ -2,18 +2,24 @@
 
 use super::topics::{PartitionBudget, assign};
 use super::{NewPartitions, repeated};
-use crate::Refused;
 use crate::api_error::refuse;
+use crate::config::Settings;
 use crate::generated::Record;
 use crate::image::{Image, Partition};
 use crate::placement::{Placer, new_partition};
 use crate::snapshot::partition_record;
+use crate::{Refused, deletion_protection};
 use std::collections::BTreeSet;
 use types::{ErrorCode, PartitionIndex, Rng, Text};
 
 type Created = Vec<(Text, Result<(), Refused>)>;
 
-pub(super) fn create(image: &Image, topics: &[NewPartitions], rng: &mut Rng) -> (Vec<Record>, Created) {
+pub(super) fn create(
+    image: &Image,
+    settings: &Settings,
+    topics: &[NewPartitions],
+    rng: &mut Rng,
+) -> (Vec<Record>, Created) {
     let repeated = repeated(topics.iter().map(|topic| &topic.topic));
     let mut seen = BTreeSet::new();
     let mut budget = PartitionBudget::new(image);
@@ -27,7 +33,9 @@ pub(super) fn create(image: &Image, topics: &[NewPartitions], rng: &mut Rng) -> 
         {
             Err(Refused::new(ErrorCode::POLICY_VIOLATION, mirror.read_only_message(&topic.topic)))
         } else {
-            grow(image, topic, &mut budget, &mut placer, rng).map(|added| records.extend(added))
+            grow(image, topic, &mut budget, &mut placer, rng)
+                .and_then(|added| deletion_protection::check_added_partitions(settings, &topic.topic).map(|()| added))
+                .map(|added| records.extend(added))
         };
         created.push((topic.topic.clone(), result));
     }

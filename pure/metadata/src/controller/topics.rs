@@ -1,8 +1,11 @@
 //! CreateTopics and automatic topic creation.
 
-use super::{CreatedTopic, NewTopic, adoption, config_changes, internal_replication, repeated};
+use super::{
+    CreatedTopic, NewTopic, adoption, config_changes, default_replication, internal_replication, min_isr, repeated,
+};
 use crate::api_error::refuse;
 use crate::config::{Overrides, REMOTE_TOPIC_ID, Resource, Setting, Settings, replace, topic_entries};
+use crate::default_replication::{MINIMUM, REPLICAS, factor};
 use crate::footprint::Room;
 use crate::generated::{Record, TopicRecord};
 use crate::image::{Image, Partition};
@@ -193,11 +196,20 @@ impl Batch<'_> {
             partitions.iter_mut().for_each(adoption::begin_recovery);
         }
         let replicas = partitions.first().map_or(0, |partition| partition.replicas.len());
+        let id = adopted_id.unwrap_or_else(|| self.new_id(rng));
+        let is_chosen = topic.replication_factor != -1
+            || !topic.assignments.is_empty()
+            || self.settings.has(setting!("default.replication.factor"));
+        let replication = default_replication::on_create(self.image, id, replicas, is_chosen);
+        let implies_minimum = replication.is_some()
+            && replicas >= REPLICAS
+            && !set.contains_key(MINIMUM)
+            && !min_isr::is_explicit(self.image, self.settings);
         let created = CreatedTopic {
-            id: adopted_id.unwrap_or_else(|| self.new_id(rng)),
+            id,
             partitions: i32::try_from(partitions.len()).expect("at most PARTITIONS_PER_TOPIC_MAX"),
             replication_factor: i16::try_from(replicas).unwrap_or(i16::MAX),
-            configs: topic_entries(self.settings, &set),
+            configs: topic_entries(self.settings, &set, implies_minimum),
         };
         let head = TopicRecord { name: resource.name.clone(), topic_id: created.id, ..Default::default() };
         if adopted_id.is_some() && registry_topic::is_named(self.settings, &topic.name) {
@@ -207,6 +219,7 @@ impl Batch<'_> {
         self.records.extend(configs);
         let numbered = (0..).zip(&partitions);
         self.records.extend(numbered.map(|(index, partition)| partition_record(created.id, index, partition)));
+        self.records.extend(replication);
         self.records.extend(internal_replication::on_create(
             self.image,
             self.settings,
@@ -267,7 +280,7 @@ impl Batch<'_> {
         rng: &mut Rng,
     ) -> Result<Vec<Partition>, Refused> {
         let replication_factor = match topic.replication_factor {
-            -1 => i16::try_from(self.settings.get(setting!("default.replication.factor"))).unwrap_or(i16::MAX),
+            -1 => factor(self.image, self.settings),
             given if given > 0 => given,
             _ => {
                 let message = "The replication factor must be positive, or -1 for the default.";

@@ -240,6 +240,17 @@ const PARTITIONS: &[Code] = &[
         )
         .names(Names::Partitions)
         .logs_recovery("no partition could span more racks any more"),
+    warning("single_replica")
+        .means(
+            "These topics were created by Kafka or an earlier release, and have one replica, so one lost disk loses their \
+             records. The active controller reports it.",
+        )
+        .remedy(
+            "Run `vltava topic set-replication-factor --unreplicated 3`. To keep one replica, set `min.insync.replicas=1` \
+             on the topic.",
+        )
+        .names(Names::Topics)
+        .logs_recovery("no older topic has a single replica any more"),
     warning("stray_replicas")
         .means("These replicas were deleted or reassigned while the broker was down, and still use disk space.")
         .remedy("[Delete their directories](disks.md#stray-replicas), unless you need them.")

@@ -19,6 +19,7 @@ pub use topic::{GIVEN_UP, LOST, MISSING, Partition, Topic};
 use crate::acl::AclIndex;
 use crate::condition::Conditions;
 use crate::config::{Overrides, Resource, ResourceKind};
+use crate::default_replication;
 use crate::generated::{Record, RegisterControllerRecord, ZkMigrationStateRecord};
 use crate::mirror::Mirrors;
 use crate::names::collision_key;
@@ -71,6 +72,8 @@ pub struct Image {
     conditions: Conditions,
     /// Derived from the configs.
     mirrors: Mirrors,
+    /// Stored as configs, but not kept in `configs`.
+    replication: default_replication::States,
 }
 
 impl Image {
@@ -261,6 +264,10 @@ impl Image {
 
     pub(crate) fn mirrors(&self) -> &Mirrors {
         &self.mirrors
+    }
+
+    pub(crate) fn replication(&self) -> &default_replication::States {
+        &self.replication
     }
 
     /// The records that are copied verbatim into every snapshot, so that Kafka loses nothing. The removal of a controller is not

@@ -257,6 +257,7 @@ impl Image {
         }
         // A topic's configs are removed with it, without records of their own.
         self.configs.remove(&Resource::topic(topic.name.clone()));
+        self.replication.remove(id);
         delta.deleted(topic);
         Ok(())
     }
@@ -270,6 +271,11 @@ impl Image {
         let Some(kind) = ResourceKind::from_code(record.resource_type) else {
             return inconsistent(format!("unknown config resource type {}", record.resource_type));
         };
+        if crate::default_replication::is_stored_in(kind, &record.resource_name) {
+            let topic = self.replication.apply(&record.name, record.value.as_deref()).and_then(|id| self.topic(id));
+            delta.configs.extend(topic.map(|topic| Resource::topic(topic.name.clone())));
+            return Ok(());
+        }
         let resource = Resource { kind, name: record.resource_name.detached() };
         let overrides = Arc::make_mut(self.configs.entry(resource.clone()).or_default());
         match &record.value {

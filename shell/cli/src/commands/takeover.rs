@@ -360,7 +360,7 @@ impl Report {
                  that need them, then remove the setting"
             ));
         }
-        if settings.protects_internal_topics() {
+        if settings.protects_internal_topics() && settings.is_set("vltava.internal.topics.deletion.protection") {
             self.notes.push("vltava.internal.topics.deletion.protection has NO EFFECT in Kafka".to_owned());
         }
         for rejection in settings.kafka_rejections(found.metadata_version) {

@@ -358,8 +358,29 @@ fn records_and_directories() {
 }
 
 #[test]
-fn growing_or_deleting_an_internal_topic_warns() {
+fn an_internal_topic_is_protected_by_default() {
     let world = World::with(&["--set", "offsets.topic.num.partitions=1"]);
+    world.run("topic create _schemas");
+    world.run("group reset-offsets readers _schemas --to-earliest --execute");
+    for topic in ["__consumer_offsets", "_schemas"] {
+        for command in ["topic alter --partitions 2", "topic delete --dry-run", "topic delete"] {
+            let output = world.run(&format!("{command} {topic}"));
+            assert!(
+                output.contains("exit") && output.contains("vltava.internal.topics.deletion.protection"),
+                "{output}"
+            );
+        }
+    }
+}
+
+#[test]
+fn growing_or_deleting_an_unprotected_internal_topic_warns() {
+    let world = World::with(&[
+        "--set",
+        "offsets.topic.num.partitions=1",
+        "--set",
+        "vltava.internal.topics.deletion.protection=false",
+    ]);
     world.run("topic create __own --partitions 1");
     world.run("group reset-offsets readers __own --to-earliest --execute");
     check(

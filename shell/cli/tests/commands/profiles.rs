@@ -136,7 +136,10 @@ fn a_profile_refuses_or_confirms_changes() {
 
 #[test]
 fn losing_an_internal_topic_asks_on_a_terminal_and_warns_in_a_script() {
-    let node = Node::started(&[LISTENER, "vltava.schema.registry.topic=registry\n"]);
+    let node = Node::started(&[
+        LISTENER,
+        "vltava.schema.registry.topic=registry\nvltava.internal.topics.deletion.protection=false\n",
+    ]);
     node.write("all.json", r#"{"version":1,"partitions":[{"topic":"_schemas","partition":0,"offset":-1}]}"#);
     node.run("vltava topic create pay _schemas registry");
     for command in [

@@ -17,6 +17,7 @@ use vltava_client::{
 pub async fn metadata(call: &Call) -> Result<Overview, ApiError> {
     let mut overview = call.client().overview().await.doing("listing topics")?;
     overview.topics.retain(|topic| topic.error.is_ok() || !topic.partitions.is_empty());
+    overview.topics.iter_mut().for_each(|topic| mark_internal(call, topic));
     Ok(overview)
 }
 
@@ -32,7 +33,12 @@ pub async fn topic(call: &Call, name: &str) -> Result<Topic, ApiError> {
     }
     let mut topic = described.doing(format!("describing topic `{name}`"))?;
     topic.partitions.sort_by_key(|partition| partition.index);
+    mark_internal(call, &mut topic);
     Ok(topic)
+}
+
+fn mark_internal(call: &Call, topic: &mut Topic) {
+    topic.is_internal |= topic.name.as_str() == call.console.options.registry_topic;
 }
 
 pub fn check_partition(topic: &Topic, index: PartitionIndex) -> Result<(), ApiError> {

@@ -87,13 +87,13 @@ pub async fn delete(call: &Call) -> Outcome {
     Ok(Reply::Json(json!({ "topic": name })))
 }
 
-/// Requires confirmation, and refuses an internal topic although brokers allow these changes. Coordinators are chosen by the
+/// Requires confirmation, and refuses an internal topic even where brokers allow these changes. Coordinators are chosen by the
 /// partition count, so adding partitions also loses their state.
 async fn check_destructive(call: &Call, name: &str) -> Result<(), ApiError> {
     call.params.confirm(name)?;
     if lookup::topic(call, name).await?.is_internal {
         return Err(ApiError::conflict(format!(
-            "topic `{name}` is internal: deleting it or adding partitions would lose the state of groups or transactions"
+            "topic `{name}` is internal: deleting it or adding partitions would lose the state of groups, transactions or schemas"
         )));
     }
     Ok(())

@@ -1,16 +1,24 @@
-//! Changes the number of replicas of one topic's partitions. Existing replicas do not move.
+//! Changes the number of replicas of some topics' partitions. Existing replicas do not move.
 
 use super::{Cluster, Id, Layout, Move, Partition};
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// `in_sync` holds the ISRs as pairs of partition and broker. None if there are too few running brokers.
-pub fn resize(cluster: &Cluster, topic: &str, factor: usize, in_sync: &BTreeSet<(i32, Id)>) -> Option<Vec<Move>> {
+/// `in_sync` holds the ISRs as topic, partition and broker. None if there are too few running brokers.
+pub fn resize(
+    cluster: &Cluster,
+    topics: &BTreeSet<&str>,
+    factor: usize,
+    in_sync: &BTreeSet<(&str, i32, Id)>,
+) -> Option<Vec<Move>> {
     let (mut layout, mut shares) = (Layout::new(cluster), BTreeMap::<Id, Share>::new());
     for partition in &cluster.partitions {
-        partition.replicas.iter().for_each(|id| shares.entry(*id).or_default().count(partition, topic, 1));
+        partition.replicas.iter().for_each(|id| shares.entry(*id).or_default().count(partition, topics, 1));
     }
-    for (at, partition) in cluster.partitions.iter().enumerate().filter(|(_, partition)| partition.topic == topic) {
+    for (at, partition) in
+        cluster.partitions.iter().enumerate().filter(|(_, partition)| topics.contains(&*partition.topic))
+    {
+        let topic = &*partition.topic;
         let replicas = &mut layout.replicas[at];
         while replicas.len() < factor {
             let added = cluster.brokers.keys().copied().filter(|id| !replicas.contains(id)).min_by_key(|id| {
@@ -19,18 +27,19 @@ pub fn resize(cluster: &Cluster, topic: &str, factor: usize, in_sync: &BTreeSet<
                 (Reverse(racks), !has_leader_rack, shares.get(id).copied().unwrap_or_default())
             })?;
             replicas.push(added);
-            shares.entry(added).or_default().count(partition, topic, 1);
+            shares.entry(added).or_default().count(partition, topics, 1);
         }
         while replicas.len() > factor {
             let removed = replicas.iter().copied().max_by_key(|id| {
-                let (is_down, lags) = (!cluster.brokers.contains_key(id), !in_sync.contains(&(partition.index, *id)));
+                let (is_down, lags) =
+                    (!cluster.brokers.contains_key(id), !in_sync.contains(&(topic, partition.index, *id)));
                 let racks = racks(cluster, replicas.iter().copied().filter(|other| other != id));
                 let keeps_leader_rack =
                     cluster.has_leader_rack(topic, replicas.iter().copied().filter(|other| other != id));
                 (is_down, lags, keeps_leader_rack, replicas.first() != Some(id), racks, shares[id].of_topic)
             })?;
             replicas.retain(|id| *id != removed);
-            shares.entry(removed).or_default().count(partition, topic, -1);
+            shares.entry(removed).or_default().count(partition, topics, -1);
         }
         layout.reasons[at].insert("replication-factor");
     }
@@ -40,15 +49,15 @@ pub fn resize(cluster: &Cluster, topic: &str, factor: usize, in_sync: &BTreeSet<
 /// What a broker has. The fields are in the order of their importance.
 #[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
 struct Share {
-    /// The replicas of the topic that is resized.
+    /// The replicas of the topics that are resized.
     of_topic: i128,
     replicas: i128,
     bytes: i128,
 }
 
 impl Share {
-    fn count(&mut self, partition: &Partition, topic: &str, sign: i128) {
-        self.of_topic += sign * i128::from(partition.topic == topic);
+    fn count(&mut self, partition: &Partition, topics: &BTreeSet<&str>, sign: i128) {
+        self.of_topic += sign * i128::from(topics.contains(&*partition.topic));
         self.replicas += sign;
         self.bytes += sign * i128::from(partition.bytes);
     }
@@ -71,7 +80,7 @@ mod tests {
             partitions: vec![Partition { topic: "t".to_owned(), index: 0, replicas: replicas.to_vec(), bytes: 0 }],
             ..Cluster::default()
         };
-        let moves = resize(&cluster, "t", factor, &isr.iter().map(|id| (0, *id)).collect())?;
+        let moves = resize(&cluster, &["t"].into(), factor, &isr.iter().map(|id| ("t", 0, *id)).collect())?;
         Some(moves.into_iter().flat_map(|planned| planned.to).collect())
     }
 

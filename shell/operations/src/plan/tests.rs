@@ -302,6 +302,6 @@ fn plans_keep_a_replica_in_the_leader_rack() {
     assert!(all_have(balance(&led_from_a("brokers 1@a 2@b 3@c\nt/0-5 replicas=2,3")), 1));
     let cluster = led_from_a("brokers 1@a 2@b 3@c 4@a\nt/0-5 replicas=2,1");
     assert!(all_have(drain(&cluster, 1).0, 4));
-    let in_sync = (0..6).flat_map(|index| [(index, 1), (index, 2)]).collect();
-    assert!(all_have(resize(&cluster, "t", 1, &in_sync).expect("there are enough brokers"), 1));
+    let in_sync = (0..6).flat_map(|index| [("t", index, 1), ("t", index, 2)]).collect();
+    assert!(all_have(resize(&cluster, &["t"].into(), 1, &in_sync).expect("there are enough brokers"), 1));
 }

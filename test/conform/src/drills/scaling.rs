@@ -14,6 +14,7 @@ pub const DRILLS: &[Drill] = &[
         is_quick: false,
         run: replication_factor,
     },
+    Drill { name: "unreplicated", covers: &[(PAGE, "Replicate older topics")], is_quick: true, run: unreplicated },
     Drill {
         name: "move-brokers",
         covers: &[(PAGE, "Move replicas between brokers"), (PAGE, "Balance the cluster")],
@@ -27,6 +28,8 @@ fn grow(cluster: &mut Cluster) -> Outcome {
     cluster.serve(1, &cluster.documented("data/1")?)?;
     cluster.wait_healthy()?;
     cluster.populate()?;
+    cluster.admin("vltava topic create brooks --partitions 2")?;
+    cluster.accept_changes(&["brooks"])?;
     recovery::repair_metadata_log(cluster)?;
     let raise = cluster.documented("set-replication-factor")?;
     // Mistake: more replicas than brokers.
@@ -44,11 +47,12 @@ fn grow(cluster: &mut Cluster) -> Outcome {
     for _ in 0..2 {
         for topic in ["rivers", "payments", "lakes"] {
             cluster.run(&raise.replace("rivers", topic))?;
-            cluster.run(&cluster.documented("min.insync.replicas")?.replace("rivers", topic))?;
+            cluster.run(&format!("vltava config delete --topic {topic} min.insync.replicas"))?;
         }
         cluster.step("cluster balance")?;
     }
-    cluster.accept_changes(&["min.insync.replicas"])?;
+    wait_replicas(cluster, "brooks", 3)?;
+    cluster.accept_changes(&["min.insync.replicas", "brooks"])?;
     wait_replicas(cluster, "__consumer_offsets", 3)?;
     wait_replicas(cluster, "__transaction_state", 3)?;
     cluster.wait_voters(&[1, 2, 3])?;
@@ -77,6 +81,32 @@ fn replication_factor(cluster: &mut Cluster) -> Outcome {
         wait_replicas(cluster, topic, 3)?;
     }
     Ok(())
+}
+
+fn unreplicated(cluster: &mut Cluster) -> Outcome {
+    let settings = cluster.settings.clone();
+    cluster.settings += "vltava.version.max=6\n";
+    cluster.start_three()?;
+    cluster.admin("vltava topic create brooks --partitions 2")?;
+    cluster.admin("vltava topic create ponds")?;
+    cluster.stop_all()?;
+    cluster.settings = settings;
+    cluster.start_all()?;
+    cluster.wait("the finalization", |cluster| cluster.run("vltava cluster upgrade --finalize"))?;
+    cluster.admin("vltava topic create scratch --replication-factor 1")?;
+    let fix = cluster.documented("--unreplicated")?;
+    cluster.wait_output("vltava doctor", &format!("brooks, ponds. To replicate them all, run `{fix}`"))?;
+    for _ in 0..2 {
+        cluster.run(&fix)?;
+    }
+    for (topic, replicas) in [("brooks", 3), ("ponds", 3), ("scratch", 1)] {
+        wait_replicas(cluster, topic, replicas)?;
+    }
+    cluster.wait("the end of the warning", |cluster| {
+        ensure(!cluster.run("vltava doctor")?.contains("--unreplicated"), "doctor still reports it")
+    })?;
+    cluster.admin("vltava topic delete scratch")?;
+    cluster.accept_changes(&["brooks", "ponds"])
 }
 
 fn reassign(cluster: &mut Cluster) -> Outcome {

@@ -46,7 +46,7 @@ fn run(cluster: &mut Cluster) -> Outcome {
 
 fn protection(cluster: &mut Cluster) -> Outcome {
     cluster.step("vltava.deletion.protection=true")?;
-    cluster.step("topics.deletion.protection=true")?;
+    cluster.refuse("vltava topic alter __consumer_offsets --partitions 99", "POLICY_VIOLATION")?;
     let lifts = [
         ("events", "vltava topic alter events --config vltava.deletion.protection=false"),
         ("__consumer_offsets", "vltava config alter --broker default vltava.internal.topics.deletion.protection=false"),

@@ -114,7 +114,7 @@ fn the_topic_is_created_by_the_first_change_and_writers_stay_fenced_when_their_p
 
 #[test]
 fn another_registrys_topic_is_served_and_continued_once_that_registry_is_quiet() {
-    let cluster = Cluster::start(&[]);
+    let cluster = Cluster::start(&["vltava.internal.topics.deletion.protection=false"]);
     let is_refused = |because: &str| {
         let response = cluster.register(1, "new", "long");
         assert!(response["error_code"] == 42205 && response["message"].to_string().contains(because), "{response}");

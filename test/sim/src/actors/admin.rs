@@ -40,6 +40,7 @@ pub struct Administrator {
     rng: Rng,
     /// Required topics that are not yet known to exist.
     missing: Vec<NewTopic>,
+    required_count: usize,
     fleeting: Vec<Text>,
     /// The replication factor of temporary topics.
     replicas: i16,
@@ -58,6 +59,7 @@ impl Administrator {
             oracle,
             replicas: topics.first().map_or(1, |topic| topic.replicas),
             rng: Rng::new(seed),
+            required_count: topics.len(),
             missing: topics,
             fleeting,
             pending: BTreeMap::new(),
@@ -71,7 +73,10 @@ impl Administrator {
             return;
         }
         if let Some(topic) = self.missing.first().cloned() {
-            return self.send_request(now, create(&topic), Operation::Create(topic));
+            // The first topic shows that three brokers have registered, so the default factor gives the others as many replicas.
+            let is_default = topic.replicas == 3 && self.missing.len() < self.required_count;
+            let request = create(&NewTopic { replicas: if is_default { -1 } else { topic.replicas }, ..topic.clone() });
+            return self.send_request(now, request, Operation::Create(topic));
         }
         if self.oracle.borrow().is_healing {
             return;

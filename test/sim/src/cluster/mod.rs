@@ -392,6 +392,12 @@ impl Cluster {
             common.push(("vltava.demotion.timeout.ms", (500 + side.below(700)).to_string()));
             common.push(("vltava.demotion.quiet.ms", (200 + side.below(1500)).to_string()));
         }
+        // Before an upgrade is finalized, the defaults are Kafka's. A decommission can leave a new topic too few brokers.
+        if count >= 3 && !mix.has(Part::Upgrade) && !mix.has(Part::Decommission) && side.one_in(2) {
+            common.retain(|(name, _)| !["min.insync.replicas", "offsets.topic.replication.factor"].contains(name));
+        } else {
+            common.push(("default.replication.factor", count.min(3).to_string()));
+        }
         let voter = |process| (node(process), Text::from(Sim::host(process)), crate::broker::PORT);
         let in_zookeeper =
             mix.has(Part::ZooKeeper).then(|| [200, 2_000, 400_000][usize::try_from(rng.below(3)).expect("few")]);

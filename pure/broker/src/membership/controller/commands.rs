@@ -121,7 +121,7 @@ impl Membership {
         };
         let outcome = self.decide_for(context, &command, Some(to));
         if matches!(command, Command::Heartbeat(_)) {
-            self.decide(context, &Command::RaiseInternalReplication);
+            self.decide(context, &Command::RaiseReplication);
             if is_idle {
                 self.decide(context, &Command::AdvanceIdleLog);
             }
@@ -216,10 +216,14 @@ impl Active {
             self.refusal_logged_at = Some(context.now.at);
             context.log(Level::Warn, format!("refused a broker registration: {}", refused.message));
         }
-        if matches!(command, Command::RaiseInternalReplication) && !decision.records.is_empty() {
-            let count = decision.records.len();
-            context
-                .log(Level::Info, format!("raising the replication factor of {count} partitions of internal topics"));
+        if let (Command::RaiseReplication, Reply::AlterPartitionReassignments(raised)) = (command, &decision.reply)
+            && !raised.is_empty()
+        {
+            let count = raised.len();
+            context.log(
+                Level::Info,
+                format!("raising the replication factor of {count} partitions: the cluster has grown"),
+            );
         }
     }
 }

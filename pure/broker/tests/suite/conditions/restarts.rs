@@ -30,8 +30,8 @@ fn any_two_serve_after_a_clean_shutdown_and_a_reboot() {
 
 #[test]
 fn any_two_serve_after_all_were_killed() {
-    for missing in 1..=3 {
-        let mut brokers = start(&[]);
+    for (min_isr, missing) in [("1", 1), ("1", 2), ("1", 3), ("2", 1), ("2", 2), ("2", 3)] {
+        let mut brokers = start(&[("min.insync.replicas", min_isr)]);
         (1..=3).for_each(|node| brokers.kill(node));
         assert_served_without(&mut brokers, missing);
     }
@@ -39,7 +39,7 @@ fn any_two_serve_after_all_were_killed() {
 
 #[test]
 fn a_sole_leader_that_has_committed_alone_is_waited_for() {
-    let mut brokers = start(&[]);
+    let mut brokers = start(&[("min.insync.replicas", "1")]);
     for node in [3, 2] {
         brokers.stop(node);
         brokers.kill(node);

@@ -16,10 +16,10 @@ pub fn cases() -> Vec<Case> {
     vec![
         case("auto.create.topics.enable=false", 0..=0, |f| count(auto_created(f).len())),
         case("num.partitions=3", 3..=3, |f| count(auto_created(f).len())),
-        case("default.replication.factor=2", 2..=2, |f| count(auto_created(f)[0].replica_nodes.len())).brokers(2),
+        case("default.replication.factor=1", 1..=1, |f| count(auto_created(f)[0].replica_nodes.len())).brokers(2),
         case("delete.topic.enable=false", error(ErrorCode::TOPIC_DELETION_DISABLED), delete),
         case("vltava.deletion.protection=true", error(ErrorCode::TOPIC_DELETION_DISABLED), delete),
-        case("vltava.internal.topics.deletion.protection=true", error(ErrorCode::TOPIC_DELETION_DISABLED), delete)
+        case("vltava.internal.topics.deletion.protection=false", error(ErrorCode::NONE), delete)
             .given("vltava.schema.registry.topic=t"),
         case("broker.rack=west", 1..=1, |f| {
             (f.exchange(1, 12, &message!(MetadataRequest { topics: None })).brokers[0].rack.as_deref() == Some("west"))

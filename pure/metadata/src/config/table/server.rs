@@ -27,7 +27,10 @@ pub const TABLE: &[Definition] = &[
     ),
     long("connections.max.idle.ms", "600000").doc("Time without a request after which a connection is closed."),
     class("create.topic.policy.class.name", NULL).inactive(POLICY),
-    int("default.replication.factor", "1").doc("Default replication factor of new topics."),
+    int("default.replication.factor", "1").doc(
+        "Replication factor of topics that are created without one. Unless it is set, a topic gets at most one replica on \
+         each broker, and gains the others as the cluster grows.",
+    ),
     int("delete.records.purgatory.purge.interval.requests", "1").inactive(PURGATORY),
     boolean("delete.topic.enable", "true").doc("Allows topics to be deleted."),
     list("early.start.listeners", NULL).inactive(EARLY_LISTENERS),
@@ -160,9 +163,9 @@ pub const TABLE: &[Definition] = &[
          `SCRAM-SHA-512=[name=alice,password=secret]`. Set it on every controller. It does not change an \
          existing cluster.",
     ),
-    boolean(crate::deletion_protection::BROKER_SETTING, "false").cluster_wide().since(6).doc(
-        "Refuses the deletion of `__consumer_offsets`, `__transaction_state`, `__share_group_state` and the schema \
-         registry's topic. It cannot be set dynamically while a node runs Kafka.",
+    boolean(crate::deletion_protection::BROKER_SETTING, "true").cluster_wide().since(6).doc(
+        "Refuses to delete `__consumer_offsets`, `__transaction_state`, `__share_group_state` and the schema registry's \
+         topic, or to add partitions to them. It cannot be set dynamically while a node runs Kafka.",
     ),
     string("vltava.log.format", "text")
         .valid(Valid::OneOf(&["text", "json"]))

@@ -84,7 +84,7 @@ pub const TABLE: &[Definition] = &[
     ),
     int("min.insync.replicas", "1").at_least(1).broker_default("min.insync.replicas").doc(
         "Minimum ISR size for writes with acks=all. With fewer in-sync replicas, they fail with \
-         NOT_ENOUGH_REPLICAS.",
+         NOT_ENOUGH_REPLICAS. Unless it is set for the topic or the cluster, a topic with three or more replicas has 2.",
     ),
     boolean("preallocate", "false").broker_default("log.preallocate").doc(
         "Preallocates the disk space of each new segment.",

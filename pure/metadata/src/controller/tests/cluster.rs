@@ -454,7 +454,7 @@ fn controlled_shutdown_moves_leaderships_first() {
     // A broker without leaderships may shut down immediately, unless it leaves a sole leader that has yet to confirm itself.
     check(
         Scenario::of(3),
-        "create t 1,2,3; beat 2 shutdown; show t; beat 3 shutdown; show t",
+        "create t 1,2,3; set t min.insync.replicas 1; beat 2 shutdown; show t; beat 3 shutdown; show t",
         expect![[r#"
             fenced stop
             1@0 [1,2,3] isr [1,3]

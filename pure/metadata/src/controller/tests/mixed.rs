@@ -255,7 +255,7 @@ fn a_kafka_voter_keeps_the_log_advancing_and_internal_topics_as_they_are() {
         assert_eq!([2, 3].map(|id| cluster.replace(running(id, VLTAVA))), [None; 2]);
         cluster.decide(Command::AdvanceIdleLog);
         assert_eq!(cluster.decided, usize::from(is_kafka));
-        cluster.decide(Command::RaiseInternalReplication);
+        cluster.decide(Command::RaiseReplication);
         assert_eq!(cluster.decided, usize::from(!is_kafka));
     }
 }

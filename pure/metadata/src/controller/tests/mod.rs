@@ -2,6 +2,7 @@
 
 mod cluster;
 mod damaged_leader;
+mod default_replication;
 mod invariants;
 mod mirror;
 mod mixed;

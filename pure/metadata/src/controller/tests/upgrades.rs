@@ -44,7 +44,7 @@ impl Cluster {
     /// Adds brokers, and returns how many partitions of internal topics get more replicas.
     fn grow(&mut self, ids: &[i32]) -> usize {
         ids.iter().for_each(|id| assert!(self.restart_as(*id, SUPPORTED_FEATURES).is_none()));
-        self.decide(Command::RaiseInternalReplication);
+        self.decide(Command::RaiseReplication);
         self.decided
     }
 

@@ -110,6 +110,7 @@ impl Console {
                 session_lifetime: Duration::from_millis(self.session.unsigned_abs()),
                 node: None,
                 registry: registry.ok_or_else(|| "start it with --schema-registry URL".to_owned()),
+                registry_topic: operations::names::SCHEMAS.to_owned(),
             });
             let stop = stopped();
             print(self.connection.json, || json!({ "url": url }), || format!("web console: {url}\n"))?;

@@ -1,13 +1,13 @@
 //! Warns, and asks on a terminal, before a command removes the records of an internal topic or the schema registry's.
 
-use operations::names::{CONSUMER_OFFSETS, SHARE_GROUP_STATE, TRANSACTION_STATE, is_internal};
+use operations::names::{CONSUMER_OFFSETS, SCHEMAS, SHARE_GROUP_STATE, TRANSACTION_STATE, is_internal};
 use std::collections::BTreeSet;
 use terminal::error::CliError;
 use terminal::session::Session;
 use vltava_client::{Config, ConfigChange, Resource, Text};
 
-/// The default of Vltava's registry and of others.
-const SCHEMAS: &str = "_schemas";
+const REGISTRY_TOPIC: &str = "vltava.schema.registry.topic";
+pub const PROTECTION: &str = "vltava.internal.topics.deletion.protection";
 
 /// Call this before the first change, so that cancelling leaves every topic as it was. `doing` is as "deleting it".
 pub async fn confirm_loss(
@@ -16,9 +16,10 @@ pub async fn confirm_loss(
     doing: &str,
     is_dry_run: bool,
 ) -> Result<(), CliError> {
-    let (registry, mut has_warned) = (registry_topic(session).await, false);
+    let (configs, mut has_warned) = (broker_configs(session).await, false);
+    let registry = Config::value_of(&configs, REGISTRY_TOPIC);
     for name in topics {
-        let (role, state) = if name == SCHEMAS || registry.as_deref() == Some(name) {
+        let (role, state) = if name == SCHEMAS || registry == Some(name) {
             ("belongs to the schema registry", "the schemas, without which records cannot be decoded")
         } else if is_internal(name) {
             ("is internal", state(name))
@@ -58,11 +59,18 @@ pub fn state(topic: &str) -> &'static str {
     }
 }
 
-/// `None` on Kafka, and for a principal that may not describe the brokers.
-async fn registry_topic(session: &Session) -> Option<String> {
-    let cluster = session.with_short_timeout(session.client.describe_cluster()).await.ok()?;
-    let node = cluster.brokers.iter().find(|it| !it.is_fenced)?.broker.node;
-    let configs = session.client.configs_from(node, Resource::broker(node));
-    let configs = session.with_short_timeout(configs).await.ok()?;
-    Config::value_of(&configs, "vltava.schema.registry.topic").map(str::to_owned)
+/// Whether a broker's settings protect this topic as an internal one.
+pub async fn is_protected(session: &Session, topic: &str) -> bool {
+    let configs = broker_configs(session).await;
+    Config::value_of(&configs, PROTECTION) == Some("true")
+        && (is_internal(topic) || Config::value_of(&configs, REGISTRY_TOPIC) == Some(topic))
+}
+
+/// Empty for a principal that may not describe the brokers.
+async fn broker_configs(session: &Session) -> Vec<Config> {
+    let cluster = session.with_short_timeout(session.client.describe_cluster()).await.ok();
+    let Some(node) = cluster.and_then(|it| Some(it.brokers.iter().find(|it| !it.is_fenced)?.broker.node)) else {
+        return Vec::new();
+    };
+    session.with_short_timeout(session.client.configs_from(node, Resource::broker(node))).await.unwrap_or_default()
 }

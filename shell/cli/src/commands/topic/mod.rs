@@ -62,7 +62,7 @@ struct Create {
     /// The number of partitions [default: the broker's num.partitions]
     #[arg(long, short, value_name = "N", value_parser = clap::value_parser!(i32).range(1..))]
     partitions: Option<i32>,
-    /// The number of replicas per partition [default: the broker's default.replication.factor]
+    /// The number of replicas per partition [default: default.replication.factor, or else up to three]
     #[arg(long, short, value_name = "N", value_parser = clap::value_parser!(i16).range(1..))]
     replication_factor: Option<i16>,
     /// Broker ids for each partition: 1:2,2:3 puts partition 0 on brokers 1 and 2, and partition 1 on 2 and 3
@@ -228,10 +228,13 @@ impl Alter {
 
 const PROTECTION: &str = "vltava.deletion.protection";
 
-/// DeleteTopics has no dry run. A caller who may not read the setting learns of it only from the deletion.
-async fn is_protected(session: &Session, topic: &str) -> bool {
-    let configs = session.client.configs(Resource::Topic(topic.into())).await.unwrap_or_default();
-    configs.iter().any(|it| it.name == PROTECTION && it.value.as_deref() == Some("true"))
+/// The setting that protects a topic. DeleteTopics has no dry run, so a caller who may not read it learns of it only from the deletion.
+async fn protection(session: &Session, topic: &str) -> Option<&'static str> {
+    let configs = session.client.configs(Resource::Topic(topic.into())).await.ok()?;
+    if configs.iter().any(|it| it.name == PROTECTION && it.value.as_deref() == Some("true")) {
+        return Some(PROTECTION);
+    }
+    internal::is_protected(session, topic).await.then_some(internal::PROTECTION)
 }
 
 impl Delete {
@@ -252,8 +255,10 @@ impl Delete {
             if !is_missing {
                 done.map_err(session.context(format!("deleting topic `{name}`")))?;
             }
-            if self.mode.dry_run && is_protected(session, name).await {
-                return Err(CliError::failed(format!("topic `{name}` cannot be deleted while {PROTECTION} is true")));
+            if self.mode.dry_run
+                && let Some(setting) = protection(session, name).await
+            {
+                return Err(CliError::failed(format!("topic `{name}` cannot be deleted while {setting} is true")));
             }
             if is_missing {
                 let text = || format!("topic {name} does not exist\n");

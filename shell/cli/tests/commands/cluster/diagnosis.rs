@@ -169,7 +169,7 @@ fn a_planned_move_is_not_under_replication() {
 
 #[test]
 fn a_missing_internal_topic_is_reported_only_if_something_needs_it() {
-    let world = World::start();
+    let world = World::with(&["--set", "vltava.internal.topics.deletion.protection=false"]);
     world.run("topic create jobs");
     assert!(!world.run("doctor").contains("was deleted"));
     world.run("group reset-offsets workers jobs --type share --to-earliest --execute");

@@ -36,7 +36,7 @@ pub(super) struct Plan {
     shape: Shape,
     pub in_zookeeper: bool,
     pub directories: usize,
-    /// `min.insync.replicas`, which is 1 by default.
+    /// `min.insync.replicas` of the topics with three replicas.
     pub min_isr: usize,
     pub has_pair: bool,
     pub flushes: bool,
@@ -125,7 +125,8 @@ impl Plan {
             ("transaction.state.log.min.isr", 2),
             ("group.initial.rebalance.delay.ms", 0),
         ];
-        numbers.extend((self.min_isr > 1).then_some(("min.insync.replicas", self.min_isr as u64)));
+        // With a pair, the cluster has no setting, so topics with three replicas get their minimum of 2 by default.
+        numbers.extend((self.min_isr == 1 || !self.has_pair).then_some(("min.insync.replicas", self.min_isr as u64)));
         let limits_space = matches!(self.trial, Trial::Sick(Sickness::LowSpace));
         numbers.extend(limits_space.then_some(("vltava.log.free.bytes.min", FREE_BYTES_MIN)));
         let mut all: Vec<_> = numbers.iter().chain(&self.timeouts).map(|(name, it)| (*name, it.to_string())).collect();

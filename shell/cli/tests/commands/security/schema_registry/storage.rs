@@ -5,6 +5,8 @@ use super::{PLAINTEXT, refuse_start, start};
 use crate::security::node::{BASE, Node, wait};
 use serde_json::{Value, json};
 
+const UNPROTECTED: &str = "vltava.internal.topics.deletion.protection=false\n";
+
 #[test]
 fn the_topic_and_the_default_level_are_settings() {
     let (node, client) =
@@ -37,7 +39,7 @@ fn the_topic_grows_with_the_cluster_without_a_request() {
 #[test]
 fn a_restored_registry_keeps_its_schemas_and_skips_the_ids_that_it_has_lost() {
     let bucket = Node::new();
-    let settings = backed_up_to(&bucket);
+    let settings = backed_up_to(&bucket) + UNPROTECTED;
     let (mut node, client) = start(&[&settings]);
     let register = |primitive: &str| client.register(primitive, primitive).ok()["id"].as_i64().expect("an id");
     let mut kept = Vec::new();
@@ -89,7 +91,7 @@ fn no_id_is_issued_again_after_the_topic_is_deleted_or_undeleted() {
 #[test]
 fn a_topic_that_was_created_again_is_undeleted_by_its_id() {
     let bucket = Node::new();
-    let (node, client) = start(&[&backed_up_to(&bucket)]);
+    let (node, client) = start(&[&backed_up_to(&bucket), UNPROTECTED]);
     client.register("older", "int").ok();
     wait_for_upload(&node);
     let id = node.run("sed -n 's/^topic_id: //p' data/_schemas-0/partition.metadata").trim().to_owned();
