@@ -7,7 +7,9 @@ mod availability;
 pub mod cluster;
 mod copying;
 mod damage;
+mod defaults;
 mod disks;
+mod faketime;
 mod groups;
 mod healing;
 mod kraft;
@@ -17,6 +19,7 @@ mod load;
 pub mod manual;
 mod memory;
 mod mirroring;
+mod network;
 pub mod options;
 mod racks;
 mod recovery;
@@ -60,14 +63,15 @@ pub struct Drill {
     pub name: &'static str,
     /// Pages under `docs/` and headings. The drill fails unless it uses every command in their code blocks.
     pub covers: &'static [(&'static str, &'static str)],
-    /// Whether `--quick`, and so `cargo xtask test --nightly`, runs it. It then needs no namespace, and no release but the last.
+    /// Whether `--quick`, and so `cargo xtask test --nightly`, runs it. It then needs no release before 0.5, and is skipped where it lacks namespaces.
     pub is_quick: bool,
-    /// Starts a cluster of at least three nodes and leaves it running for [`Cluster::finish`].
+    /// Starts a cluster of at least three nodes and leaves it running for [`Cluster::finish`], unless it clears [`Cluster::has_nodes`].
     pub run: fn(&mut Cluster) -> Outcome,
 }
 
 fn all() -> impl Iterator<Item = &'static Drill> {
     [
+        defaults::DRILLS,
         tutorial::DRILLS,
         topics::DRILLS,
         groups::DRILLS,

@@ -317,7 +317,7 @@ fn cluster_tools_and_perf_tests() {
         Feature: share.version                             SupportedMinVersion: 0                SupportedMaxVersion: 2                FinalizedVersionLevel: 1                Epoch: OFFSET
         Feature: streams.version                           SupportedMinVersion: 0                SupportedMaxVersion: 1                FinalizedVersionLevel: 1                Epoch: OFFSET
         Feature: transaction.version                       SupportedMinVersion: 0                SupportedMaxVersion: 2                FinalizedVersionLevel: 2                Epoch: OFFSET
-        Feature: vltava.version                            SupportedMinVersion: 0                SupportedMaxVersion: 6                FinalizedVersionLevel: 6                Epoch: OFFSET
+        Feature: vltava.version                            SupportedMinVersion: 0                SupportedMaxVersion: 7                FinalizedVersionLevel: 7                Epoch: OFFSET
         $ kafka-features upgrade --feature nope=1
         Could not upgrade nope to 1. No feature was updated. Invalid update version 1 for feature nope. Local controller does not support this feature. (ID)
         vltava: 1 out of 1 operation(s) failed.

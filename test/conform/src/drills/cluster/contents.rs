@@ -151,6 +151,9 @@ impl Cluster {
 
     /// The end of every drill: a full restart, the loss of the active controller, and a comparison. Returns a summary.
     pub fn finish(&mut self) -> Outcome<String> {
+        if !self.has_nodes {
+            return Ok(self.results.join("\n        "));
+        }
         self.site.note("final check");
         self.wait_healthy()?;
         self.verify()?;

@@ -57,6 +57,8 @@ pub struct Cluster {
     pub has_all_features: bool,
     /// Whether the final check restarts all nodes at once.
     pub ends_with_full_restart: bool,
+    /// False if the drill runs all its nodes on a private network, which leaves nothing for the final check.
+    pub has_nodes: bool,
     /// Other processes that must run until the drill ends, such as ZooKeeper.
     pub services: Vec<Process>,
     load: Load,
@@ -75,6 +77,7 @@ impl Cluster {
             client_config: None,
             has_all_features: true,
             ends_with_full_restart: true,
+            has_nodes: true,
             services: Vec::new(),
             load: Load::default(),
             expected: Snapshot::new(),

@@ -3,24 +3,21 @@
 use super::batches::Batch;
 use super::{check_healed, create, elect_preferred};
 use crate::drills::cluster::{Cluster, voter_command};
-use crate::drills::{Outcome, Skipped, ensure};
+use crate::drills::{Outcome, ensure, faketime};
 use std::time::{Duration, Instant, SystemTime};
 use vltava_client::{ProducerOptions, ProducerRecord};
 
 /// Several times the intervals of retention and compaction, and `delete.retention.ms`.
 const EXPOSURE: Duration = Duration::from_secs(8);
 const TRANSACTIONAL_ID: &str = "keeper";
-const FAKETIME: &str = "FAKETIME_CACHE_DURATION=1 FAKETIME_DONT_FAKE_MONOTONIC=1 FAKETIME_FORCE_MONOTONIC_FIX=0";
 
 /// A leader's clock is set ahead by more than the retention, and it restarts like that. Then all clocks step back during a transaction.
 pub fn wrong_clock(cluster: &mut Cluster) -> Outcome {
-    let (_, libraries) = cluster.attempt("ls /usr/lib*/{,*/}faketime/libfaketimeMT.so.1 2> /dev/null")?;
-    let library = libraries.lines().next().ok_or(Skipped("install libfaketime (the faketime package)".to_owned()))?;
     cluster.settings += "log.retention.check.interval.ms=1000\nauto.leader.rebalance.enable=false\n";
     cluster.settings += "transaction.abort.timed.out.transaction.cleanup.interval.ms=1000\n";
     for id in 1..=3 {
         set_clock(cluster, id, "+0")?;
-        let clock = format!("LD_PRELOAD={library} FAKETIME_TIMESTAMP_FILE=clock-{id} {FAKETIME}");
+        let clock = faketime::variables(&format!("clock-{id}"), faketime::Clocks::Wall)?;
         cluster.define(id, &format!("env {clock} {}", voter_command(id)));
     }
     cluster.start_all()?;

@@ -1,4 +1,6 @@
-//! Drills for rolling upgrade and rollback with the previous release, and for the upgrade of a stopped cluster from each older one.
+//! Drills for rolling upgrade and rollback with the last two releases, and for the upgrade of a stopped cluster from each older one.
+
+mod addresses;
 
 use super::cluster::{Cluster, SETTINGS, voter_command};
 use super::{Drill, Outcome, ensure, releases, tiering};
@@ -10,15 +12,18 @@ const UPGRADE: &[(&str, &str)] =
 /// The commands that check an upgrade are those of the rolling one.
 const STOPPED: &[(&str, &str)] =
     &[(PAGE, "Rolling upgrade"), (PAGE, "Finalize"), (PAGE, "Upgrade from an older release")];
-const PREVIOUS: &str = "96c3b75c";
+const RELEASE_0_5: &str = "96c3b75c";
+const PREVIOUS: &str = "29eeb388";
 
 pub const DRILLS: &[Drill] = &[
     Drill { name: "upgrade-6bb0077", covers: STOPPED, is_quick: false, run: from_level_1 },
     Drill { name: "upgrade-9a06232", covers: STOPPED, is_quick: false, run: |it| upgrade_stopped(it, "9a06232") },
     Drill { name: "upgrade-f2c0cdb", covers: STOPPED, is_quick: false, run: |it| upgrade_stopped(it, "f2c0cdb") },
     Drill { name: "upgrade-574ba19a", covers: STOPPED, is_quick: false, run: from_level_4 },
-    Drill { name: "upgrade-96c3b75c", covers: UPGRADE, is_quick: true, run: rolling_with_bucket },
+    Drill { name: "upgrade-96c3b75c", covers: UPGRADE, is_quick: true, run: from_level_5 },
     Drill { name: "upgrade-96c3b75c-at-level-3", covers: UPGRADE, is_quick: false, run: rolling_from_level_3 },
+    Drill { name: "upgrade-29eeb388", covers: UPGRADE, is_quick: true, run: from_level_6 },
+    Drill { name: "upgrade-29eeb388-addresses", covers: &[], is_quick: true, run: keep_addresses },
     Drill { name: "internal-topics", covers: &[(PAGE, "Repair an internal topic")], is_quick: false, run: repair },
 ];
 
@@ -79,14 +84,63 @@ fn upgrade_stopped(cluster: &mut Cluster, commit: &str) -> Outcome {
     finalize(cluster, &old)
 }
 
-/// Until the upgrade is finalized, each release must read what the other has written, also in the bucket.
-fn rolling_with_bucket(cluster: &mut Cluster) -> Outcome {
+fn from_level_5(cluster: &mut Cluster) -> Outcome {
     add_bucket(cluster);
-    let (old, new) = start_release(cluster, PREVIOUS, "")?;
-    (1..=3).try_for_each(|id| switch(cluster, id, &new))?;
+    let (old, new) = start_release(cluster, RELEASE_0_5, "")?;
+    roll_forward(cluster, &new)?;
+    cluster.refuse("vltava topic create protected --config vltava.deletion.protection=true", "6 is required")?;
+    roll_back_two(cluster, &old, &new)?;
+
+    (1..=2).try_for_each(|id| switch(cluster, id, &new))?;
     let status = cluster.documented("cluster upgrade$")?;
     cluster.wait_output(&status, "\nready")?;
-    cluster.refuse("vltava topic create protected --config vltava.deletion.protection=true", "6 is required")?;
+    cluster.step("--finalize")?;
+    cluster.wait_output(&status, "\nfinalized")
+}
+
+fn from_level_6(cluster: &mut Cluster) -> Outcome {
+    add_bucket(cluster);
+    let (old, new) = start_release(cluster, PREVIOUS, "")?;
+    roll_forward(cluster, &new)?;
+    cluster.wait_output(&cluster.documented("cluster upgrade$")?, "(vltava.version): 6")?;
+    use_defaults(cluster, "ponds")?;
+    roll_back_two(cluster, &old, &new)?;
+    // The last node follows under load, so that the old release alone serves everything.
+    switch(cluster, 3, &old)?;
+    cluster.verify()?;
+
+    roll_forward(cluster, &new)?;
+    cluster.verify()?;
+    finalize(cluster, &old)?;
+    cluster.wait_output(&cluster.documented("cluster upgrade$")?, "(vltava.version): 7")?;
+    use_defaults(cluster, "pools")
+}
+
+/// Writes what the new defaults may store differently: a record with an old timestamp, and a group's start in a new partition.
+fn use_defaults(cluster: &mut Cluster, topic: &str) -> Outcome {
+    cluster.admin(&format!("vltava topic create {topic} --replication-factor 3 --config retention.ms=-1"))?;
+    cluster.admin(&format!(r#"echo '{{"value":"old","timestamp":1000}}' | vltava produce {topic} --from-json"#))?;
+    cluster.admin(&format!("vltava consume {topic} --group {topic} --from-beginning --exit-at-end"))?;
+    cluster.admin(&format!("vltava topic alter {topic} --partitions 2"))?;
+    cluster.wait_healthy()?;
+    cluster.accept_changes(&[topic])
+}
+
+fn keep_addresses(cluster: &mut Cluster) -> Outcome {
+    cluster.has_nodes = false;
+    let (site, old) = (&cluster.site, releases::binary(PREVIOUS, &cluster.site.options)?);
+    let summary = addresses::run(site.directory.join("network"), [&old, &site.binary])?;
+    cluster.report(summary);
+    Ok(())
+}
+
+fn roll_forward(cluster: &mut Cluster, new: &Release) -> Outcome {
+    (1..=3).try_for_each(|id| switch(cluster, id, new))?;
+    cluster.wait_output(&cluster.documented("cluster upgrade$")?, "\nready")
+}
+
+/// Until the upgrade is finalized, each release must read what the other has written, also in the bucket.
+fn roll_back_two(cluster: &mut Cluster, old: &Release, new: &Release) -> Outcome {
     cluster.change_metadata()?;
 
     // Interruption: all nodes crash, and two come back rolled back.
@@ -97,11 +151,7 @@ fn rolling_with_bucket(cluster: &mut Cluster) -> Outcome {
     for binary in [&old.binary, &new.binary] {
         cluster.wait_output(&format!("'{}' bucket verify --from file://bucket", binary.display()), "restorable")?;
     }
-
-    (1..=2).try_for_each(|id| switch(cluster, id, &new))?;
-    cluster.wait_output(&status, "\nready")?;
-    cluster.step("--finalize")?;
-    cluster.wait_output(&status, "\nfinalized")
+    Ok(())
 }
 
 /// Starts and populates three nodes of a release. Returns it and the current one.
@@ -115,7 +165,7 @@ fn start_release(cluster: &mut Cluster, commit: &str, flags: &'static str) -> Ou
 
 /// Below level 4, the log directories have marker files instead of a state file.
 fn rolling_from_level_3(cluster: &mut Cluster) -> Outcome {
-    let (old, new) = start_release(cluster, PREVIOUS, " --set vltava.version.max=3")?;
+    let (old, new) = start_release(cluster, RELEASE_0_5, " --set vltava.version.max=3")?;
     let (status, command) = (cluster.documented("cluster upgrade$")?, cluster.documented("--finalize")?);
 
     // Mistakes: finalizing early, and using a new feature, under an old and then under a new controller.
