@@ -137,13 +137,26 @@ impl Executor<'_> {
         }
         let targets: BTreeMap<_, _> = moves.iter().copied().map(Move::target).collect();
         in_flight.extend(moves.iter().map(|known| (known.partition(), *known)));
-        let refused = with_retries(async || self.session.client().reassign(targets.clone()).await).await;
+        // A partition can gain replicas after the plan was made, as when the cluster grows. Its planned move would remove them.
+        let keeps_factors = self.moves.iter().all(|known| known.from.len() == known.to.len());
+        let client = self.session.client();
+        let refused = with_retries(async || match keeps_factors {
+            true => client.move_replicas(targets.clone()).await,
+            false => client.reassign(targets.clone()).await,
+        })
+        .await;
         let refused = refused.map_err(self.session.context("moving replicas"))?;
         let messages = refused.into_iter().filter_map(|(partition, refused)| {
             in_flight.remove(&partition);
             // A topic that was deleted meanwhile needs no move.
             let is_deleted = refused.code == ErrorCode::UNKNOWN_TOPIC_OR_PARTITION;
-            (!is_deleted).then(|| format!("{}: {refused}", name(&partition)))
+            let why = match refused.code {
+                ErrorCode::INVALID_REPLICATION_FACTOR if keeps_factors => {
+                    "its replication factor has changed since the plan was made".to_owned()
+                }
+                _ => refused.to_string(),
+            };
+            (!is_deleted).then(|| format!("{}: {why}", name(&partition)))
         });
         Ok(messages.collect())
     }

@@ -17,6 +17,8 @@ use wire::{
 pub struct AlterReassignments {
     /// The target replicas of each partition, preferred leader first. `None` cancels a reassignment in progress.
     pub targets: BTreeMap<TopicPartition, Option<Vec<NodeId>>>,
+    /// If false, a partition whose target has another replication factor is refused. Kafka before 4.1 ignores this.
+    pub allow_replication_factor_change: bool,
     /// The timeout on the broker.
     pub timeout_ms: i32,
 }
@@ -32,7 +34,9 @@ impl AdminRequest for AlterReassignments {
         });
         let topic = |(name, partitions)| ReassignableTopic { name, partitions, ..Default::default() };
         let topics = by_topic(partitions).map(topic).collect();
-        AlterPartitionReassignmentsRequest { timeout_ms: self.timeout_ms, topics, ..Default::default() }.into()
+        let (timeout_ms, allow_replication_factor_change) = (self.timeout_ms, self.allow_replication_factor_change);
+        AlterPartitionReassignmentsRequest { timeout_ms, allow_replication_factor_change, topics, ..Default::default() }
+            .into()
     }
 
     fn read(&self, response: Response) -> Result<Self::Answer, Refused> {

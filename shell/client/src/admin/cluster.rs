@@ -153,7 +153,16 @@ impl Client {
         targets: BTreeMap<TopicPartition, Option<Vec<NodeId>>>,
     ) -> Result<Vec<(TopicPartition, Refused)>, Error> {
         let timeout_ms = self.timeout_ms();
-        self.call(Target::Any, AlterReassignments { targets, timeout_ms }).await
+        self.call(Target::Any, AlterReassignments { targets, allow_replication_factor_change: true, timeout_ms }).await
+    }
+
+    /// Like `reassign`, but refuses a partition whose target has another replication factor than it has now.
+    pub async fn move_replicas(
+        &self,
+        targets: BTreeMap<TopicPartition, Option<Vec<NodeId>>>,
+    ) -> Result<Vec<(TopicPartition, Refused)>, Error> {
+        let timeout_ms = self.timeout_ms();
+        self.call(Target::Any, AlterReassignments { targets, allow_replication_factor_change: false, timeout_ms }).await
     }
 
     /// Lists the partition reassignments in progress.

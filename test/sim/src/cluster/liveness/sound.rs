@@ -48,7 +48,11 @@ impl Liveness {
             let replicas: Vec<NodeId> = nodes.iter().copied().cycle().skip_while(|it| *it != first).take(3).collect();
             targets.insert((TRIPLE, PartitionIndex(index)), Some(replicas));
         }
-        let refused = self.request(&AlterReassignments { targets, timeout_ms: TIMEOUT_MS });
+        let refused = self.request(&AlterReassignments {
+            targets,
+            allow_replication_factor_change: true,
+            timeout_ms: TIMEOUT_MS,
+        });
         assert!(refused.is_empty(), "{}: {refused:?}", self.situation());
         let deadline = self.world.now().at.plus_ms(super::SETTLE_MS);
         while !self.request(&ListReassignments { timeout_ms: TIMEOUT_MS }).is_empty() {
