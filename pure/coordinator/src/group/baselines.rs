@@ -61,6 +61,8 @@ impl Outdated {
 pub(super) struct Baselines {
     /// Sorted by topic. Most groups have one, for which a map would take several times the memory.
     by_group: BTreeMap<Text, Vec<(Text, Baseline)>>,
+    /// The memory of all `excluded` lists of a group that has any, so that its size is known without visiting its topics.
+    excluded_bytes: BTreeMap<Text, usize>,
     outdated: Outdated,
     /// What waits for `Timer::Baselines`.
     postponed: Outdated,
@@ -98,11 +100,17 @@ impl Baselines {
     }
 
     pub fn memory_bytes(&self, group: &Text) -> usize {
-        let bytes = |(_, baseline): &(Text, Baseline)| TOPIC_BYTES + size_of_val(baseline.excluded.as_slice());
-        self.by_group.get(group).map_or(0, |all| GROUP_BYTES + all.iter().map(bytes).sum::<usize>())
+        let excluded_bytes = self.excluded_bytes.get(group).copied().unwrap_or(0);
+        self.by_group.get(group).map_or(0, |all| GROUP_BYTES + all.len() * TOPIC_BYTES + excluded_bytes)
     }
 
     pub fn replay(&mut self, group: Text, topic: Text, baseline: Option<Baseline>) {
+        let bytes = |baseline: Option<&Baseline>| baseline.map_or(0, |it| size_of_val(it.excluded.as_slice()));
+        let others = self.excluded_bytes.remove(&group).unwrap_or(0) - bytes(self.stored(&group, &topic));
+        let total = others + bytes(baseline.as_ref());
+        if total > 0 {
+            self.excluded_bytes.insert(group.clone(), total);
+        }
         let all = self.by_group.entry(group.clone()).or_default();
         match (all.binary_search_by(|(name, _)| name.cmp(&topic)), baseline) {
             (Ok(at), Some(baseline)) => all[at].1 = baseline,
