@@ -15,7 +15,7 @@
 //! the record has been deleted or its transaction aborted, or if it would exceed the topic's `max.message.bytes` even
 //! with the record's compression. The copy of a transactional record waits until the last stable offset has passed it.
 
-use super::partition::Cause;
+use super::partition::{Cause, Tally};
 use bytes::Bytes;
 use record::{Builder, Codec, Record, Template};
 use types::{Offset, Text, Timestamp};
@@ -50,11 +50,20 @@ pub(super) struct DeadLetterBatch {
     compressed: Option<Bytes>,
     timestamp: Timestamp,
     bytes_max: usize,
+    /// The letters whose record was too large to copy.
+    pub oversized: Tally,
 }
 
 impl DeadLetterBatch {
     pub fn new(source: Source, timestamp: Timestamp, bytes_max: usize) -> DeadLetterBatch {
-        DeadLetterBatch { source, builder: Builder::new(Template::default()), compressed: None, timestamp, bytes_max }
+        DeadLetterBatch {
+            source,
+            builder: Builder::new(Template::default()),
+            compressed: None,
+            timestamp,
+            bytes_max,
+            oversized: Tally::default(),
+        }
     }
 
     pub fn count(&self) -> u64 {
@@ -94,7 +103,13 @@ impl DeadLetterBatch {
             let mut alone = Builder::new(Template { codec, level: codec.default_level(), ..Template::default() });
             alone.append(self.timestamp, key, value, &headers);
             self.compressed = Some(alone.finish()).filter(|batch| batch.len() <= self.bytes_max);
+            if self.compressed.is_none() {
+                self.oversized.add(letter.offset..letter.offset.next());
+            }
             return self.compressed.is_some() || self.push(letter, None);
+        }
+        if content.is_some() && record.is_none() {
+            self.oversized.add(letter.offset..letter.offset.next());
         }
         true
     }

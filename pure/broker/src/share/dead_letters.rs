@@ -12,6 +12,7 @@
 use super::dead_letter_batch::{DeadLetterBatch, Letter, Source};
 use super::fetch::is_aborted;
 use super::hosted::Hosted;
+use super::partition::Tally;
 use super::{Event, HostedId, Shares};
 use crate::context::Context;
 use crate::interface::job::read_ranges;
@@ -55,6 +56,8 @@ struct InFlight {
     offsets: Vec<Offset>,
     letters: u64,
     bytes: usize,
+    /// The records that should have been copied, but were too large or already deleted.
+    uncopied: Tally,
 }
 
 enum Target {
@@ -194,12 +197,19 @@ impl Hosted {
             };
         }
         offsets.truncate(offsets.len() - pending.len());
-        let letters = batch.count();
+        let (letters, mut uncopied) = (batch.count(), batch.oversized);
+        offsets
+            .iter()
+            .filter(|offset| **offset < log_start_offset)
+            .for_each(|offset| uncopied.add(*offset..offset.next()));
+        if !state.config().is_dead_letter_topic_default || !state.config().dead_letter_copies_record {
+            uncopied = Tally::default();
+        }
         let Some(records) = batch.finish() else {
             offsets.into_iter().for_each(|offset| state.finish_archiving(offset..offset.next()));
             return Ok(None);
         };
-        self.dead_letters.in_flight = Some(InFlight { offsets, letters, bytes: records.len() });
+        self.dead_letters.in_flight = Some(InFlight { offsets, letters, bytes: records.len(), uncopied });
         Ok(Some(Event::Produce { partition: target, records }))
     }
 }
@@ -219,6 +229,7 @@ impl Shares {
             Ok(()) => {
                 *dead_letters = DeadLetters::default();
                 self.counters.dead_letters += sent.letters;
+                state.count_discarded(sent.uncopied);
                 sent.offsets.into_iter().for_each(|offset| state.finish_archiving(offset..offset.next()));
             }
             Err(Refused { code, message }) => {

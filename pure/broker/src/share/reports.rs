@@ -64,7 +64,8 @@ impl Hosted {
             warn(context, &self.key, "gave up", given_up, &what);
         }
         if discarded.records > 0 && (topic.is_some() || discarded.records > given_up.records) {
-            let why = "their dead letters could not be written. Read them from the source topic while it has them";
+            let why =
+                "they could not be copied to the dead-letter topic. Read them from the source topic while it has them";
             let text = warn(context, &self.key, "discarded", discarded, why);
             *last_loss = Some((context.now.at, text));
         }

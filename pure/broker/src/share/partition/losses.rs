@@ -7,7 +7,7 @@ use types::Offset;
 pub(in crate::share) struct Losses {
     pub rejected: Tally,
     pub exhausted: Tally,
-    /// Rejected or exhausted, and archived without a dead letter.
+    /// Rejected or exhausted, and archived without a dead letter, or without its copy in the default topic.
     pub discarded: Tally,
     /// Deleted from the log. Offsets of markers and of compacted records count too, because nothing tells them apart any more.
     pub removed: Tally,

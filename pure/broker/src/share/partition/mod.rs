@@ -122,6 +122,11 @@ impl SharePartition {
         std::mem::take(&mut self.losses)
     }
 
+    /// Counts records whose dead letters lack their content.
+    pub fn count_discarded(&mut self, records: Tally) {
+        self.losses.discarded.merge(records);
+    }
+
     pub fn counts(&self) -> Counts {
         let mut counts = Counts::default();
         for (first, range) in self.ranges.iter() {

@@ -250,3 +250,16 @@ fn offsets_that_an_unclean_election_reuses_are_delivered() {
         assert_eq!(queue.stored().0, 4);
     }
 }
+
+#[test]
+fn a_job_that_is_too_large_for_its_letter_is_reported() {
+    let mut brokers = cluster(1, &[ONE_PARTITION]);
+    create_topic(&mut brokers, LETTERS, &[&[1]], &[("max.message.bytes", "1000")]);
+    let mut queue = new_queue(&mut brokers, &[1]);
+    assert_eq!(crate::directories::produce(&mut queue, 1, "t", 0, &"x".repeat(2000)), ErrorCode::NONE);
+    let mut a = queue.consumer("a", 0);
+    assert_eq!(queue.fetch(&mut a, 9), "0-0x1");
+    queue.acknowledge(&mut a, &[(0, 0, REJECT)]);
+    assert_eq!(values(&mut queue), [None]);
+    assert_eq!(count(&mut queue, |it| it.discarded), 1);
+}
