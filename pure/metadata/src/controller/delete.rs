@@ -45,6 +45,17 @@ pub(super) fn delete(image: &Image, settings: &Settings, topics: &[TopicName]) -
     (records, results)
 }
 
+/// Deletes the default dead-letter topics of the deleted topics, unless they are protected. Such a topic holds copies of its source's
+/// records and is authorized by the source's name, so it would show them to whoever gets that name next.
+pub(super) fn dead_letters(image: &Image, settings: &Settings, deleted: &Deleted) -> Vec<Record> {
+    let gone =
+        || deleted.iter().filter(|(_, result)| result.is_ok() && image.has_safe_queues()).map(|(topic, _)| topic);
+    let ids = BTreeSet::from_iter(gone().map(|topic| topic.id));
+    let names = gone().filter_map(|topic| crate::dead_letters::default_topic(topic.name.as_ref()?, topic.id));
+    let left = names.filter_map(|name| Some(image.topic_by_name(&name)?.id)).filter(|id| !ids.contains(id));
+    delete(image, settings, &Vec::from_iter(left.map(|id| TopicName { name: None, id }))).0
+}
+
 /// Duplicates in a request, by resolved topic and by entry, since an entry may match no topic.
 struct Repeated<'a> {
     found: BTreeSet<TopicId>,

@@ -188,7 +188,11 @@ impl Controller {
                 let (records, created) = topics::create(image, settings, self.oldest_kafka(), topics, rng);
                 (kept(records, *validate_only), Reply::CreateTopics(created))
             }
-            Command::DeleteTopics { topics } => replying(delete::delete(image, settings, topics), Reply::DeleteTopics),
+            Command::DeleteTopics { topics } => {
+                let (mut records, deleted) = delete::delete(image, settings, topics);
+                records.extend(delete::dead_letters(image, settings, &deleted));
+                (records, Reply::DeleteTopics(deleted))
+            }
             Command::CreatePartitions { topics, validate_only } => {
                 let (records, created) = partitions::create(image, settings, topics, rng);
                 (kept(records, *validate_only), Reply::CreatePartitions(created))

@@ -575,3 +575,16 @@ fn the_first_decision_aborts_an_open_metadata_transaction() {
         assert_eq!(cluster.committed.topics().map(|topic| topic.name.to_string()).collect::<Vec<_>>(), ["whole"]);
     }
 }
+
+#[test]
+fn a_default_dead_letter_topic_is_deleted_with_its_source_unless_it_is_protected() {
+    let mut cluster = Cluster::one();
+    let sources = ["a", "both", "protected", "stays"];
+    cluster
+        .create(sources.iter().flat_map(|name| [topic(name, 1, 1), topic(&format!("__dlq.{name}"), 1, 1)]).collect());
+    cluster.alter(Resource::topic("__dlq.protected"), set(crate::deletion_protection::TOPIC_SETTING, "true"));
+    let named = |name: &str| TopicName { name: Some(name.into()), id: Uuid::ZERO };
+    cluster.decide(Command::DeleteTopics { topics: ["a", "both", "__dlq.both", "protected"].map(named).into() });
+    let left = Vec::from_iter(cluster.committed.topics().map(|topic| topic.name.as_str()));
+    assert_eq!(left, ["__dlq.protected", "__dlq.stays", "stays"]);
+}
