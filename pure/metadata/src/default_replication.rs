@@ -10,7 +10,7 @@
 
 use crate::cluster_state::broker_config_record;
 use crate::config::{Overrides, ResourceKind, Settings};
-use crate::{Image, Record, Topic, deletion_protection, placement, upgrade};
+use crate::{Image, Record, Topic, config_record, deletion_protection, placement, upgrade};
 use imbl::{OrdMap, OrdSet};
 use std::sync::Arc;
 use types::{Text, TopicId};
@@ -93,6 +93,22 @@ pub(crate) fn record(topic: TopicId, state: Option<Replication>) -> Record {
     broker_config_record(BROKER_ID, &topic.to_string(), text)
 }
 
+pub(crate) fn minimum_record(topic: &Text, is_set: bool) -> Record {
+    let value = is_set.then_some(Text::from_static(IMPLIED_MINIMUM));
+    config_record(ResourceKind::Topic, topic, &Text::from_static(MINIMUM), value.as_ref())
+}
+
+/// Lets a topic that is restored onto too few brokers for its replicas gain them again.
+#[must_use]
+pub fn restored_records(image: &Image, topic: &Topic, brokers: usize) -> Vec<Record> {
+    let is_lowered = topic.partitions.iter().any(|partition| partition.target_replicas().count() > brokers);
+    if !is_lowered || !(1..REPLICAS).contains(&brokers) || image.replication().get(topic.id).is_none() {
+        return Vec::new();
+    }
+    let minimum = image.implies_minimum(topic).then(|| minimum_record(&topic.name, false));
+    minimum.into_iter().chain([record(topic.id, Some(Replication::Growing { replicas: brokers }))]).collect()
+}
+
 /// Whether new topics get these defaults. Until then they get Kafka's, as they would from any other node that could be the controller.
 pub(crate) fn applies(image: &Image) -> bool {
     image.require(upgrade::DEFAULT_REPLICATION).is_ok() && image.kafka_brokers().next().is_none()
@@ -123,7 +139,7 @@ pub fn is_unreplicated(image: &Image, settings: &Settings, topic: &Topic) -> boo
 
 /// All topics for which [`is_unreplicated`] holds.
 pub fn unreplicated<'a>(image: &'a Image, settings: &'a Settings) -> impl Iterator<Item = &'a Arc<Topic>> {
-    let may_have_any = image.replication().all.len() != image.topic_count() && factor(image, settings) > 1;
+    let may_have_any = applies(image) && factor(image, settings) > 1;
     image.topics().take_while(move |_| may_have_any).filter(|topic| is_unreplicated(image, settings, topic))
 }
 

@@ -37,6 +37,10 @@ pub(super) fn records(
             _ => records.push(record),
         }
     }
+    let brokers = restore.selection.brokers.len();
+    records.extend(
+        restore.topics().flat_map(|it| metadata::default_replication::restored_records(&restore.image, it, brokers)),
+    );
     records.extend(restore.kept_configs(reports).into_iter().map(|config| {
         config_record(ResourceKind::Topic, &config.topic, &config.name.into(), Some(&config.value.into()))
     }));

@@ -14,14 +14,11 @@ use super::elections::reconsider_configured;
 use super::internal_replication::raise;
 use super::{Command, Reassignment, confirms_sole_leader, min_isr};
 use crate::config::{Resource, ResourceKind, Settings};
-use crate::default_replication::{
-    IMPLIED_MINIMUM, MINIMUM, REPLICAS, Replication, applies, has_single_replica, record,
-};
+use crate::default_replication::{MINIMUM, REPLICAS, Replication, applies, has_single_replica, minimum_record, record};
 use crate::placement::takes_replicas;
-use crate::snapshot::config_record;
 use crate::{Broker, Image, Partition, Record, Topic};
 use std::collections::{BTreeMap, BTreeSet};
-use types::{PartitionIndex, Text, TopicId, TopicPartition};
+use types::{PartitionIndex, TopicId, TopicPartition};
 
 /// Partitions that gain replicas at the same time. It bounds the size of a decision, and how many wait for one link or disk.
 const GROWING_PARTITIONS_MAX: usize = 64;
@@ -76,9 +73,19 @@ pub(super) fn follow(
         let state = image.replication().get(topic.id);
         let old = before.topic(topic.id);
         let is_by_operator = matches!(command, Command::AlterPartitionReassignments { .. });
+        let has_chosen = is_by_operator && old.is_some_and(|old| changes_factor(old, topic));
+        // Cancelling all reassignments does not ask for a single copy. Without a state, the topic stays as it is, and health names it.
+        if has_chosen
+            && state.is_some()
+            && cancels(command, topic)
+            && has_single_replica(topic)
+            && !image.implies_minimum(topic)
+        {
+            followed.push(record(topic.id, None));
+            continue;
+        }
         let may_grow = match state {
-            // Cancelling the increase is a choice too.
-            Some(Replication::Growing { .. }) => !(is_by_operator && old.is_some_and(|old| changes_factor(old, topic))),
+            Some(Replication::Growing { .. }) => !has_chosen,
             Some(Replication::Settled { .. }) => false,
             // An older topic gets the defaults when it stops being a single copy.
             None if old.is_some_and(|old| has_single_replica(old)) && !has_single_replica(topic) && applies(image) => {
@@ -131,14 +138,14 @@ fn settled_replicas(partition: &Partition) -> usize {
     partition.replicas.len() - partition.adding_replicas.len().max(partition.removing_replicas.len())
 }
 
+fn cancels(command: &Command, topic: &Topic) -> bool {
+    let Command::AlterPartitionReassignments { partitions, .. } = command else { return false };
+    partitions.iter().any(|request| request.replicas.is_none() && request.topic == topic.name)
+}
+
 fn changes_factor(old: &Topic, new: &Topic) -> bool {
     let factor = |partition: &Partition| partition.target_replicas().count();
     old.partitions.iter().zip(&new.partitions).any(|(old, new)| factor(old) != factor(new))
-}
-
-fn minimum_record(topic: &Text, is_set: bool) -> Record {
-    let value = is_set.then_some(Text::from_static(IMPLIED_MINIMUM));
-    config_record(ResourceKind::Topic, topic, &Text::from_static(MINIMUM), value.as_ref())
 }
 
 /// The first state of a new topic, unless the cluster still has Kafka's defaults. `follow` then adds an implied minimum.

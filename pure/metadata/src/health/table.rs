@@ -242,7 +242,7 @@ const PARTITIONS: &[Code] = &[
         .logs_recovery("no partition could span more racks any more"),
     warning("single_replica")
         .means(
-            "These topics were created by Kafka or an earlier release, and have one replica, so one lost disk loses their \
+            "These topics have one replica since Kafka or an earlier release created them, or since their growth was cancelled, so one lost disk loses their \
              records. The active controller reports it.",
         )
         .remedy(

@@ -3,7 +3,7 @@
 use super::cluster::Scenario;
 use super::*;
 use crate::config::{self, Source};
-use crate::default_replication::{MINIMUM, unreplicated};
+use crate::default_replication::{MINIMUM, restored_records, unreplicated};
 use crate::upgrade;
 
 fn with(brokers: i32, given: &[(&str, &str)]) -> Scenario {
@@ -111,7 +111,7 @@ fn few_partitions_grow_at_a_time() {
 }
 
 #[test]
-fn cancelling_the_growth_or_lowering_the_factor_is_a_choice() {
+fn cancelling_the_growth_or_lowering_the_factor_ends_it() {
     let mut scenario = with(1, &[]);
     create(&mut scenario, "cancelled", 1, -1);
     create(&mut scenario, "lowered", 1, -1);
@@ -123,6 +123,21 @@ fn cancelling_the_growth_or_lowering_the_factor_is_a_choice() {
     assert_eq!(grow(&mut scenario), 0);
     assert_eq!(state(&scenario, "cancelled"), "1 replicas, minimum 1");
     assert_eq!(state(&scenario, "lowered"), "2 replicas, minimum 1");
+    let named = unreplicated(&scenario.cluster.committed, &scenario.cluster.controller.settings);
+    assert_eq!(Vec::from_iter(named.map(|topic| topic.name.as_str())), ["cancelled"]);
+}
+
+#[test]
+fn a_topic_that_is_restored_onto_one_broker_grows_again() {
+    let mut scenario = with(3, &[]);
+    create(&mut scenario, "t", 1, -1);
+    let mut image = scenario.cluster.committed.clone();
+    let topic = image.topic_by_name("t").expect("created").clone();
+    assert!([0, 3].iter().all(|brokers| restored_records(&image, &topic, *brokers).is_empty()));
+    let records = restored_records(&image, &topic, 1);
+    image.apply_all(&records).expect("consistent");
+    assert_eq!(Vec::from_iter(image.replication().growing_below(2)), [topic.id]);
+    assert!(image.topic_overrides(&topic.name).is_empty());
 }
 
 #[test]
