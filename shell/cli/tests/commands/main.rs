@@ -274,7 +274,7 @@ fn records_in_other_formats() {
             exit 2
             $ produce rivers --from-json
             sent 2 records (3 B) to rivers
-            warning: topic `rivers` has retention.ms=604800000, and some imported records are older; they may be deleted at once. To keep them, import into a topic with a longer retention
+            warning: topic `rivers` has retention.ms=604800000, and some imported records are older; Vltava counts it from now, but Kafka and earlier releases may delete them at once
             $ produce rivers --from-json
             vltava: line 1: invalid JSON: EOF while parsing a value at column 11
             no records stored

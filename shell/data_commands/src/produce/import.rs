@@ -31,8 +31,8 @@ impl Target {
         let deletes = self.get("cleanup.policy")?.contains("delete") && retention_ms >= 0;
         (deletes && (0..now.0.saturating_sub(retention_ms)).contains(&oldest.0)).then(|| {
             format!(
-                "has retention.ms={retention_ms}, and some imported records are older; they may be deleted at once. \
-                 To keep them, import into a topic with a longer retention"
+                "has retention.ms={retention_ms}, and some imported records are older; Vltava counts it from now, \
+                 but Kafka and earlier releases may delete them at once"
             )
         })
     }
