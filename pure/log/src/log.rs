@@ -38,14 +38,15 @@ pub struct Log<D: Disk = crate::DynDisk> {
     pub(crate) own_epochs_from: Offset,
     /// See `take_unconfirmed_batches`.
     pub(crate) unconfirmed_batches: Box<[Anchor]>,
-    pub(crate) arrivals: ArrivalState,
+    /// Allocated on first use, because most logs have no late records.
+    pub(crate) arrivals: Option<Box<ArrivalState>>,
     pub(crate) producers: Producers,
     pub(crate) producer_schedule: ProducerSchedule,
     pub(crate) durability: Durability,
     pub(crate) verification: Verification,
     pub(crate) cleaning: Cleaning,
     /// If the log was emptied to be copied again: the offset below which it had committed records, and the leader epoch then.
-    pub(crate) rebuilt: Option<(Offset, types::LeaderEpoch)>,
+    pub(crate) rebuilt: Option<Box<(Offset, types::LeaderEpoch)>>,
     pub(crate) deletions: Deletions,
     pub(crate) open_files: OpenFiles,
     pub(crate) gate: Gate,
@@ -69,7 +70,7 @@ impl<D: Disk> Log<D> {
             epochs: Epochs::default(),
             own_epochs_from: Offset::ZERO,
             unconfirmed_batches: Box::default(),
-            arrivals: ArrivalState::default(),
+            arrivals: None,
             producers: Producers::default(),
             producer_schedule: ProducerSchedule::new(now.at),
             durability: Durability::default(),

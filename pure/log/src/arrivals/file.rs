@@ -33,7 +33,7 @@ impl Unwritten {
 
 impl<D: Disk> Log<D> {
     pub(crate) fn unwritten_arrivals(&self) -> Option<Unwritten> {
-        let state = &self.arrivals;
+        let state = self.arrival_state();
         (state.written != Some(state.version) && self.durability.has_directory()).then(|| Unwritten {
             path: self.path_of(names::ARRIVALS),
             text: encode(state.copied_until, state.table.steps()),
@@ -42,8 +42,8 @@ impl<D: Disk> Log<D> {
     }
 
     pub(crate) fn arrivals_written(&mut self, version: u32) {
-        self.arrivals.written = Some(version);
-        if version != self.arrivals.version {
+        self.arrival_state_mut().written = Some(version);
+        if version != self.arrival_state().version {
             self.durability.sealed_changed();
         }
     }
@@ -63,9 +63,9 @@ impl<D: Disk> Log<D> {
                 read => read.unwrap_or_default(),
             };
             if let Some((copied_until, steps)) = decode(&bytes) {
-                self.arrivals.copied_until = copied_until;
+                self.arrival_state_mut().copied_until = copied_until;
                 // The last step goes on without a write, so its end is unknown.
-                self.arrivals.table.raise(&steps, Offset::ZERO..self.end);
+                self.arrivals.get_or_insert_default().table.raise(&steps, Offset::ZERO..self.end);
             } else {
                 let path = self.disk.describe(&path);
                 notes.push(format!("{path} is damaged; old records are retained from their segments' last change on"));
@@ -77,7 +77,7 @@ impl<D: Disk> Log<D> {
     }
 
     fn estimate_arrivals(&mut self, now: Timestamp, from: Offset, last_writes: &LastWrites) -> Result<(), Error> {
-        let (precision_ms, known_until) = (precision_ms(&self.config), self.arrivals.known_until());
+        let (precision_ms, known_until) = (precision_ms(&self.config), self.arrival_state().known_until());
         for at in self.segment_of(from)..self.segments.len() {
             let segment = &self.segments[at];
             let offsets = segment.base.max(from)..self.segment_end(at);

@@ -49,11 +49,14 @@ pub(crate) struct ArrivalState {
 
 impl Default for ArrivalState {
     fn default() -> ArrivalState {
-        ArrivalState { table: Arrivals::default(), copied_until: Timestamp::NONE, version: 0, written: Some(0) }
+        ArrivalState::EMPTY
     }
 }
 
 impl ArrivalState {
+    const EMPTY: ArrivalState =
+        ArrivalState { table: Arrivals::EMPTY, copied_until: Timestamp::NONE, version: 0, written: Some(0) };
+
     /// Writes of old records up to this time are accounted for.
     fn known_until(&self) -> Timestamp {
         self.table.steps().last().map_or(self.copied_until, |(_, time)| self.copied_until.max(*time))
@@ -69,7 +72,16 @@ fn precision_ms(config: &Config) -> i64 {
 impl<D: Disk> Log<D> {
     #[must_use]
     pub fn arrivals(&self) -> &Arrivals {
-        &self.arrivals.table
+        &self.arrival_state().table
+    }
+
+    fn arrival_state(&self) -> &ArrivalState {
+        static EMPTY: ArrivalState = ArrivalState::EMPTY;
+        self.arrivals.as_deref().unwrap_or(&EMPTY)
+    }
+
+    fn arrival_state_mut(&mut self) -> &mut ArrivalState {
+        self.arrivals.get_or_insert_default()
     }
 
     /// The steps that a copy needs with the records of a read at `from`. After compaction, those may be in any later segment.
@@ -80,7 +92,8 @@ impl<D: Disk> Log<D> {
 
     /// Takes what the bucket or another log knows of this log's records.
     pub fn adopt_arrivals(&mut self, other: &Arrivals) {
-        if self.arrivals.table.include(other, self.start..self.end) {
+        if !other.steps().is_empty() && self.arrivals.get_or_insert_default().table.include(other, self.start..self.end)
+        {
             self.arrivals_changed();
         }
     }
@@ -100,21 +113,22 @@ impl<D: Disk> Log<D> {
         self.raise_arrivals(steps, self.end..incoming.next);
         let precision_ms = precision_ms(&self.config);
         let is_old = now.0.saturating_sub(incoming.newest.0) > precision_ms;
-        if is_old && now > self.arrivals.known_until() && self.expires_by_time() {
+        if is_old && now > self.arrival_state().known_until() && self.expires_by_time() {
             // Otherwise recovery would take the time of this write for their arrival.
-            self.arrivals.copied_until = Timestamp(now.0.saturating_add(precision_ms));
+            self.arrival_state_mut().copied_until = Timestamp(now.0.saturating_add(precision_ms));
             self.arrivals_changed();
         }
     }
 
     fn raise_arrivals(&mut self, steps: &[Arrival], offsets: Range<Offset>) {
-        if self.arrivals.table.raise(steps, offsets) {
+        if !steps.is_empty() && self.arrival_state_mut().table.raise(steps, offsets) {
             self.arrivals_changed();
         }
     }
 
     fn arrivals_changed(&mut self) {
-        self.arrivals.version = self.arrivals.version.wrapping_add(1);
+        let state = self.arrival_state_mut();
+        state.version = state.version.wrapping_add(1);
         self.durability.sealed_changed();
     }
 
@@ -124,11 +138,13 @@ impl<D: Disk> Log<D> {
 
     /// The file may keep them, because they do not affect other records.
     pub(crate) fn forget_deleted_arrivals(&mut self) {
-        self.arrivals.table.truncate_start(self.start);
+        if let Some(state) = &mut self.arrivals {
+            state.table.truncate_start(self.start);
+        }
     }
 
     pub(crate) fn forget_arrivals_from(&mut self, end: Offset) {
-        if self.arrivals.table.truncate_end(end) {
+        if self.arrivals.as_mut().is_some_and(|state| state.table.truncate_end(end)) {
             self.arrivals_changed();
         }
     }

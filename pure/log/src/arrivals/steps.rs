@@ -17,6 +17,7 @@ pub struct Arrivals {
 }
 
 impl Arrivals {
+    pub(super) const EMPTY: Arrivals = Arrivals { steps: Vec::new(), end: Offset::ZERO };
     /// Beyond it, steps are merged. Under a steady flow of late records, that retains them up to about 2% longer.
     pub const STEPS_MAX: usize = 128;
 

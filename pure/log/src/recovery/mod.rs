@@ -167,7 +167,7 @@ impl<D: Disk> Recovery<D> {
     ) -> Result<(Log<D>, Report), Error> {
         let mut log = Log::create(self.disk.clone(), self.identity.clone(), self.config.clone(), self.now);
         log.start = self.start_offset;
-        log.rebuilt = evidence.summary.and_then(|summary| summary.rebuilt);
+        log.rebuilt = evidence.summary.and_then(|summary| summary.rebuilt).map(Box::new);
         let mut report = Report::default();
         if !self.disk.exists(&self.identity.folder) {
             self.check_missing_directory(evidence)?;

@@ -224,14 +224,14 @@ pub(crate) fn aborted_digest<F>(segments: &[Segment<F>]) -> u32 {
 impl<D: Disk> Log<D> {
     /// Records that this log had committed records below `offset` when it was emptied in `epoch`.
     pub fn set_rebuilt(&mut self, offset: Offset, epoch: LeaderEpoch) {
-        self.rebuilt = Some((offset, epoch));
+        self.rebuilt = Some(Box::new((offset, epoch)));
     }
 
     /// The offset below which an emptied log knows that records were committed, although it may not have copied them yet. A later
     /// unclean election has given them up.
     #[must_use]
     pub fn committed_before_rebuild(&self, unclean_epoch: LeaderEpoch) -> Offset {
-        committed_since(self.rebuilt, unclean_epoch)
+        committed_since(self.rebuilt.as_deref().copied(), unclean_epoch)
     }
 
     /// Reads no file.
@@ -255,7 +255,7 @@ impl<D: Disk> Log<D> {
             own_epochs_from: self.own_epochs_from,
             fingerprints: [self.segments[0].head().first, active.head().first],
             purged: self.purged_offset(),
-            rebuilt: self.rebuilt.filter(|(committed, _)| *committed > self.high_watermark),
+            rebuilt: self.rebuilt.as_deref().copied().filter(|(committed, _)| *committed > self.high_watermark),
             has_remote_records: self.has_remote_records(),
             is_interrupted: false,
         }

@@ -60,7 +60,7 @@ impl<D: Disk> Log<D> {
         self.start = original.start;
         self.adopt_arrivals(original.arrivals());
         self.set_purged_offset(original.purged_offset());
-        (self.rebuilt, self.own_epochs_from) = (original.rebuilt, original.own_epochs_from);
+        (self.rebuilt, self.own_epochs_from) = (original.rebuilt.clone(), original.own_epochs_from);
         self.producers = original.producers.clone();
         types::mark!("empty-replica-moved", !self.durability.has_directory());
         if self.durability.has_directory() {
