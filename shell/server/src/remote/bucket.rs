@@ -78,7 +78,7 @@ impl ObjectBucket {
         // This thread only drops the runtime, which blocks.
         let run = move || drop(runtime.block_on(stopped));
         std::thread::Builder::new().name("bucket".to_owned()).spawn(run).map_err(failed)?;
-        location.directory().into_iter().for_each(crate::storage::disk::modes::follow_shared_directory);
+        location.directory().into_iter().for_each(crate::storage::disk::modes::follow_shared_bucket);
         let store = if location.directory().is_some() { location.connect()?.into() } else { OnceLock::new() };
         Ok(ObjectBucket {
             store,

@@ -218,7 +218,11 @@ fn open_bucket(
     }
     location.create_directory()?;
     let is_read_only = config.settings.get(setting!(broker::remote_storage::READ_ONLY));
-    location.directory().filter(|_| !is_read_only).into_iter().for_each(modes::close_to_others);
+    location
+        .directory()
+        .filter(|_| !is_read_only)
+        .into_iter()
+        .for_each(|path| modes::close_to_others(path, modes::is_of_bucket));
     let bucket = Arc::new(ObjectBucket::open(location)?);
     remote::check_access(&bucket, is_new, is_read_only)?;
     Ok(bucket)

@@ -24,10 +24,24 @@ fn new_files_are_private_and_existing_directories_are_closed_to_other_users() {
     node.run("chmod -R go+rX data bucket");
     node.serve(SERVE);
     assert_eq!([node.mode("data"), node.mode("bucket")], [0o750; 2]);
+    node.run("mkdir data/postgresql bucket/photos; chmod 755 data bucket");
+    node.serve(SERVE);
+    assert_eq!([node.mode("data"), node.mode("bucket")], [0o755; 2], "other programs use them");
     // As in the images, whose volumes work with any user id.
     node.run("chmod 1777 data");
     node.serve(SERVE);
     assert_eq!(node.mode("data"), 0o777);
+}
+
+#[test]
+fn a_bucket_that_several_users_share_keeps_the_inherited_umask() {
+    for (mode, umask, expected) in [("775", "002", 0o660), ("777", "000", 0o666)] {
+        let mut node = Node::new();
+        node.run(&format!("mkdir -m {mode} bucket"));
+        write_files(&mut node, umask);
+        let backup = node.run("find bucket -type f -path '*metadata*' ! -name '*#*' | head -n 1");
+        assert_eq!(node.mode(backup.trim()), expected);
+    }
 }
 
 #[test]

@@ -72,7 +72,7 @@ impl LocalDisk {
 
     /// Restricts the directory and the metadata, if Kafka or an earlier release left them readable for all users.
     pub(crate) fn made_private(self) -> LocalDisk {
-        modes::close_to_others(self.root());
+        modes::close_to_others(self.root(), modes::is_of_log_directory);
         for name in self.list("").iter().flatten().filter(|name| modes::holds_secrets(name)) {
             modes::restrict(&self.full(name));
         }

@@ -2,7 +2,7 @@
 //!
 //! The umask makes every new file private, also those that libraries create. The group keeps its access where an operator has
 //! asked for that: with a umask that excludes all other users, such as 027, or with a setgid directory, such as a volume with
-//! Kubernetes' `fsGroup`. Files with credentials or audit events are private even then.
+//! Kubernetes' `fsGroup`. A log directory's credentials and the audit log are private even then.
 
 use rustix::fs::Mode;
 use rustix::process::{geteuid, umask};
@@ -36,16 +36,50 @@ pub fn follow_shared_directory(path: &Path) {
     }
 }
 
+/// Keeps what the inherited umask allows to those who may write to a bucket's directory: they are nodes with other user ids.
+pub fn follow_shared_bucket(path: &Path) {
+    const STICKY: u32 = 0o1000;
+    follow_shared_directory(path);
+    let mode = fs::metadata(path).map_or(0, |found| found.mode());
+    if let Some(inherited) = INHERITED_UMASK.get().filter(|_| mode & 0o022 != 0 && mode & STICKY == 0) {
+        umask(if mode & 0o002 == 0 { *inherited | Mode::RWXO } else { *inherited });
+    }
+}
+
+/// Whether Vltava or Kafka may have put an entry of this name into a log directory.
+pub fn is_of_log_directory(name: &str) -> bool {
+    let is_partition = |name: &str| name.rsplit_once('-').is_some_and(|(_, index)| index.parse::<u32>().is_ok());
+    name.starts_with('.')
+        || name.contains("checkpoint")
+        || name.starts_with("meta.properties")
+        || is_partition(name)
+        || ["-future", "-delete", "-stray"].iter().any(|suffix| name.ends_with(suffix))
+        || ["before-", "vltava"].iter().any(|word| name.contains(word))
+}
+
+/// Whether this is the name of a cluster's directory in a bucket.
+pub fn is_of_bucket(name: &str) -> bool {
+    name.starts_with('.') || name.contains("vltava") || name.len() == 22
+}
+
 /// Denies other users an existing directory, and with it all its files, whatever their number and modes.
 ///
 /// The group's access stays: a backup may rely on it, and the kubelet would otherwise rewrite the modes of a whole volume. A
-/// directory that everyone may write to, or that belongs to another user, is set up for several user ids and stays too.
-pub fn close_to_others(path: &Path) {
+/// directory that everyone may write to, or that belongs to another user, is set up for several user ids and stays too. So does one
+/// with an entry that is not `is_own`, such as `/data` or a mistaken `/var/lib`, because other programs need it.
+pub fn close_to_others(path: &Path, is_own: fn(&str) -> bool) {
     let Some(found) = fs::metadata(path).ok().filter(|found| found.uid() == geteuid().as_raw()) else { return };
     if found.mode() & 0o005 == 0 || found.mode() & 0o002 != 0 {
         return;
     }
     let shown = path.display();
+    let mut names = fs::read_dir(path).into_iter().flatten().flatten().map(|it| it.file_name().display().to_string());
+    if let Some(name) = names.find(|name| name != "lost+found" && !is_own(name)) {
+        return tracing::warn!(
+            "{shown} is accessible to all users, and stays so because it also holds {name:?}; run `chmod o=` on it if no other \
+             user needs it"
+        );
+    }
     match fs::set_permissions(path, Permissions::from_mode(found.mode() & 0o7770)) {
         Ok(()) => tracing::info!("{shown} was accessible to all users, and now is only to its owner and group"),
         Err(error) => tracing::warn!("{shown} is accessible to all users: {error}; run `chmod o=` on it"),
