@@ -49,7 +49,7 @@ fn settings() {
             $ config describe --topic rivers retention.ms
             retention.ms=1000  (topic)
               overrides log.retention.hours=168  (default)
-              A segment is deleted once its newest record is older than this. -1 means no limit.
+              A segment is deleted once its newest timestamp and its last arrival are older than this. -1 means no limit.
             $ config describe --topic rivers retentoin.ms
             vltava: unknown topic setting `retentoin.ms`: did you mean `retention.ms`?
             exit 4

@@ -368,7 +368,7 @@ fn a_shorter_retention_of_the_standby_loses_nothing() {
         source: topic create ponds --partitions 1 --config retention.ms=3600000
         source: produce rivers --from-json < {{"value":"old","timestamp":1000}}
         source: group reset-offsets readers rivers --to-offset 0 --execute
-        here: CREATE --topic-config retention.ms=86400000
+        here: CREATE --topic-config retention.ms=1000
         here~ topic offsets rivers --time earliest => rivers 0 1
         here: mirror promote old => has not read records of rivers-0 that only the source has & exit 1
         source: group reset-offsets readers rivers --to-offset 1 --execute
@@ -396,7 +396,7 @@ fn a_failback_keeps_the_history_that_the_standby_has_expired() {
         r#"source: topic create state --partitions 1 --config retention.ms=-1 --config cleanup.policy=compact,delete
         source: produce state --from-json < {{"key":"a","value":"old","timestamp":1000}}
         source: group reset-offsets slow state --to-offset 0 --execute
-        here: CREATE --topic-config retention.ms=86400000
+        here: CREATE --topic-config retention.ms=1000
         here~ topic offsets state --time earliest => state 0 1
         here~ group describe __vltava_mirror.old => state 0 1
         here~ group describe slow => state 0

@@ -40,6 +40,7 @@ pub struct Administrator {
     rng: Rng,
     /// Required topics that are not yet known to exist.
     missing: Vec<NewTopic>,
+    /// The number of required topics, or 0 once the default replication factor has turned out to be unsupported.
     required_count: usize,
     fleeting: Vec<Text>,
     /// The replication factor of temporary topics.
@@ -230,6 +231,10 @@ impl Administrator {
             self.oracle.borrow_mut().counts.admin += 1;
             match result {
                 Ok(response) => self.on_response(&pending, &response),
+                // An old client cannot ask for the default factor.
+                Err(Failure::Unsupported) if matches!(pending, Operation::Create(_)) && self.required_count > 0 => {
+                    self.required_count = 0;
+                }
                 Err(failure @ (Failure::Unsupported | Failure::Denied)) => panic!("{pending:?}: {failure:?}"),
                 Err(Failure::NotSent | Failure::Disconnected | Failure::TimedOut | Failure::Unanswered) => {}
             }

@@ -183,9 +183,9 @@ fn a_throttled_command_leaves_standing_throttles_as_they_were() {
     let world = three_brokers("");
     for (topic, list) in [("a", "*"), ("b", "0:1")] {
         let lists = ["leader", "follower"].map(|it| format!("--config {it}.replication.throttled.replicas={list}"));
-        assert_output(&world, &format!("topic create {topic} --partitions 3 {}", lists.join(" ")), "created");
+        assert_output(&world, &format!("topic create {topic} --partitions 3 -r 1 {}", lists.join(" ")), "created");
     }
-    assert_output(&world, "topic create c --partitions 3", "created");
+    assert_output(&world, "topic create c --partitions 3 -r 1", "created");
     for broker in [1, 2] {
         let alter = format!("config alter --broker {broker} leader.replication.throttled.rate=7000000");
         assert!(world.feed(&alter, b"").status.success());

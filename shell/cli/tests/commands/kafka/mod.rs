@@ -330,12 +330,12 @@ fn cluster_tools_and_perf_tests() {
         transaction.version was disabled.
         $ kafka-metadata-quorum describe --replication --human-readable
         NodeId	DirectoryId           	LogEndOffset	Lag	LastFetchTimestamp	LastCaughtUpTimestamp	Status
-        1     	ID	17          	0  	0 ms ago          	0 ms ago             	Leader
+        1     	ID	18          	0  	0 ms ago          	0 ms ago             	Leader
         $ kafka-metadata-quorum describe --status
         ClusterId:              ID
         LeaderId:               1
         LeaderEpoch:            1
-        HighWatermark:          17
+        HighWatermark:          18
         MaxFollowerLag:         0
         MaxFollowerLagTimeMs:   0
         CurrentVoters:          [{"id": 1, "directoryId": "ID", "endpoints": ["CONTROLLER://BROKER"]}]

@@ -37,11 +37,11 @@ impl Cluster {
         Cluster { root, ports, processes: BTreeMap::new() }
     }
 
-    /// Three voters with a replicated topic.
+    /// Three voters with a replicated topic, which one survivor can serve alone.
     fn filled() -> Cluster {
         let mut cluster = Cluster::new();
         cluster.start_all();
-        cluster.ok(1, "topic create rivers --partitions 3 --replication-factor 3");
+        cluster.ok(1, "topic create rivers --partitions 3 --replication-factor 3 --config min.insync.replicas=1");
         cluster.produce();
         cluster.await_health();
         cluster
@@ -210,7 +210,7 @@ fn a_single_node_recovers_from_a_flipped_bit() {
 #[test]
 fn a_lost_majority_is_recovered_from_the_survivor() {
     let mut cluster = Cluster::filled();
-    cluster.ok(1, "topic create single --partitions 3");
+    cluster.ok(1, "topic create single --partitions 3 --replication-factor 1");
     cluster.until(|| cluster.run(1, "topic describe single").is_ok());
     cluster.kill(1);
     assert!(cluster.run(1, "cluster recover --data-dir 1 --apply").unwrap_err().contains("still running"));

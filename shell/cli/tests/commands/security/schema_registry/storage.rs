@@ -39,7 +39,7 @@ fn the_topic_grows_with_the_cluster_without_a_request() {
 #[test]
 fn a_restored_registry_keeps_its_schemas_and_skips_the_ids_that_it_has_lost() {
     let bucket = Node::new();
-    let settings = backed_up_to(&bucket) + UNPROTECTED;
+    let settings = backed_up_to(&bucket);
     let (mut node, client) = start(&[&settings]);
     let register = |primitive: &str| client.register(primitive, primitive).ok()["id"].as_i64().expect("an id");
     let mut kept = Vec::new();
@@ -67,7 +67,7 @@ fn a_restored_registry_keeps_its_schemas_and_skips_the_ids_that_it_has_lost() {
 #[test]
 fn no_id_is_issued_again_after_the_topic_is_deleted_or_undeleted() {
     let bucket = Node::new();
-    let settings = backed_up_to(&bucket);
+    let settings = backed_up_to(&bucket) + UNPROTECTED;
     let (mut node, client) = start(&[&settings]);
     let register = |primitive: &str| client.register(primitive, primitive).ok()["id"].as_i64().expect("an id");
     let mut ids = vec![register("int")];
