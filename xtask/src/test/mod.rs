@@ -74,6 +74,7 @@ const FOREIGN: Tier = Tier {
     setup: &[BUILD, INSTALL_CLIENTS],
     foreground: &[
         r#""$BIN"/vltava-conform drills --quick --jobs 4 self-healing restore-from-bucket rolling-restart replace-disks mirror-standby-region secure-new damage-bit-rot tutorial"#,
+        r#""$BIN"/vltava-conform drills defaults"#,
         "cargo test --workspace --test foreign -- --ignored --skip kafka:: --skip takeover:: --skip bucket:: --skip zookeeper::mistakes:: --skip sasl:: --skip oracle:: --skip registry_speed --skip the_rust_example --test-threads 2",
         r#""$BIN"/vltava-compare --seconds ${VLTAVA_COMPARE_SECONDS:-30}"#,
         "cargo test --quiet --workspace --lib -- --ignored key_stores kerberos",
