@@ -101,6 +101,13 @@ impl Fixture {
         self
     }
 
+    fn delete_topic(&mut self) -> &mut Fixture {
+        let request = message!(DeleteTopicsRequest { topic_names: vec!["t".into()], timeout_ms: 5000 });
+        assert_eq!(self.brokers.exchange(1, 5, &request).responses[0].error_code, ErrorCode::NONE);
+        self.brokers.sleep_ms(1000);
+        self
+    }
+
     /// What a consumer of all partitions gets.
     fn starts(&mut self) -> Result<Vec<i64>, ErrorCode> {
         let node = self.coordinator();
@@ -209,4 +216,19 @@ fn a_consumer_waits_a_minute_for_the_leader_of_an_added_partition() {
     assert!((0..100).any(|_| fixture.starts() == Ok(vec![5, -1, 0])));
     assert!((60_000..65_000).contains(&fixture.brokers.now.at.ms_since(started)));
     assert_eq!(fixture.brokers.lines.iter().filter(|line| line.contains("its log start offset for 60 s")).count(), 1);
+}
+
+#[test]
+fn a_topic_that_is_created_after_the_subscription_is_read_from_its_beginning() {
+    for (protocol, joins_first) in [("classic", true), ("consumer", true), ("classic", false), ("consumer", false)] {
+        let mut fixture = Fixture::new(1, &[1]);
+        if joins_first {
+            fixture.join(protocol).delete_topic();
+        } else {
+            fixture.delete_topic().join(protocol);
+        }
+        create_topic(&mut fixture.brokers, "t", &[&[1], &[1]], &[]);
+        fixture.brokers.sleep_ms(1000);
+        assert_eq!(fixture.starts(), Ok(vec![0, 0]), "{protocol} {joins_first}");
+    }
 }

@@ -5,6 +5,8 @@
 //! to or has offsets in: the topic's number of partitions at that time. OffsetFetch returns the beginning of a later
 //! partition until the group commits there.
 //!
+//! A topic that members subscribe to before it exists has a baseline of no partitions, so they read it from its beginning.
+//!
 //! Adding a partition writes nothing here. It therefore does not matter whether the group has members at that moment,
 //! whether its coordinator is loaded, or which broker learns of the partition first.
 //!
@@ -26,6 +28,7 @@ const TOPIC_BYTES: usize = 2 * size_of::<(Text, Baseline)>() + 64;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Baseline {
+    /// Zero while the topic does not exist. It then applies to the next topic of its name.
     pub topic: Uuid,
     /// The number of partitions when the group began to consume the topic.
     pub partitions: i32,
@@ -34,6 +37,12 @@ pub(super) struct Baseline {
 }
 
 impl Baseline {
+    const AWAITED: Baseline = Baseline { topic: Uuid::ZERO, partitions: 0, excluded: Vec::new() };
+
+    fn applies_to(&self, topic: Uuid) -> bool {
+        self.topic == topic || self.topic.is_zero()
+    }
+
     /// Whether the group starts at the beginning of this partition, which need not exist yet.
     pub fn is_added(&self, partition: PartitionIndex) -> bool {
         partition.0 >= self.partitions && self.excluded.binary_search(&partition).is_err()
@@ -80,7 +89,7 @@ impl Baselines {
 
     /// The baseline that applies to the topic with this id.
     pub fn get(&self, cluster: &dyn Cluster, group: &Text, (name, id): (&Text, Uuid)) -> Option<&Baseline> {
-        self.stored(group, name).filter(|baseline| baseline.topic == id && !cluster.has_kafka_brokers())
+        self.stored(group, name).filter(|baseline| baseline.applies_to(id) && !cluster.has_kafka_brokers())
     }
 
     /// The added partitions that exist and have no committed offset, by topic. A topic without any is omitted.
@@ -166,8 +175,10 @@ impl Coordinator {
             for name in topics {
                 let stored = self.baselines.stored(id, name);
                 let deleted = deleted.get(name).map_or(&[][..], Vec::as_slice);
-                let wanted =
-                    group.zip(cluster.topic(name)).and_then(|(it, topic)| it.baseline(&topic, stored, deleted));
+                let wanted = group.and_then(|group| match cluster.topic(name) {
+                    Some(topic) => group.baseline(&topic, stored, deleted),
+                    None => group.awaits(name, stored).then_some(Baseline::AWAITED),
+                });
                 // Beside Kafka, the group's behavior would depend on which broker coordinates it.
                 if wanted.as_ref() != stored && (stored.is_some() || !cluster.has_kafka_brokers()) {
                     changes.push(records::baseline(id, name, wanted.as_ref()));
@@ -193,13 +204,11 @@ impl Group {
 
     /// The baseline that the group should have. `deleted` are the partitions that have just lost their offsets.
     fn baseline(&self, topic: &Topic, stored: Option<&Baseline>, deleted: &[PartitionIndex]) -> Option<Baseline> {
-        let Some(stored) = stored.filter(|stored| stored.topic == topic.id) else {
+        let Some(stored) = stored.filter(|stored| stored.applies_to(topic.id)) else {
             let first = Baseline { topic: topic.id, partitions: topic.partitions, excluded: Vec::new() };
             return self.consumes(topic).then_some(first);
         };
-        // Members that have left without a commit may return to the topic.
-        let is_between_members = self.is_empty() || self.modern.is_none() && self.state() != State::Stable;
-        if !self.consumes(topic) && !(is_between_members && deleted.is_empty()) {
+        if !self.consumes(topic) && !(self.is_between_members() && deleted.is_empty()) {
             return None;
         }
         let mut excluded = BTreeSet::from_iter(stored.excluded.iter().copied());
@@ -210,13 +219,26 @@ impl Group {
         Some(Baseline { topic: topic.id, partitions, excluded: Vec::from_iter(excluded) })
     }
 
+    /// Whether the group will consume a topic of this name, which does not exist.
+    fn awaits(&self, name: &Text, stored: Option<&Baseline>) -> bool {
+        self.has_subscriber(name) || self.is_between_members() && stored == Some(&Baseline::AWAITED)
+    }
+
+    /// Members that have left without a commit may return to their topics.
+    fn is_between_members(&self) -> bool {
+        self.is_empty() || self.modern.is_none() && self.state() != State::Stable
+    }
+
+    fn has_subscriber(&self, topic: &Text) -> bool {
+        match &self.modern {
+            Some(modern) => modern.is_subscribed(topic),
+            None => self.subscribed.as_ref().is_some_and(|topics| topics.contains(topic)),
+        }
+    }
+
     fn consumes(&self, topic: &Topic) -> bool {
-        let is_subscribed = match &self.modern {
-            Some(modern) => modern.is_subscribed(&topic.name),
-            None => self.subscribed.as_ref().is_some_and(|topics| topics.contains(&topic.name)),
-        };
         let mut offsets = self.offsets.get(&topic.name).into_iter().flat_map(BTreeMap::values);
-        is_subscribed
+        self.has_subscriber(&topic.name)
             || offsets.any(|committed| !committed.is_of_other_topic(topic.id))
             || self.pending_offsets.partitions().any(|(name, _)| *name == topic.name)
     }
