@@ -43,7 +43,7 @@ pub fn waiting_text(unconfirmed: &[NodeId]) -> String {
     let ids = Vec::from_iter(unconfirmed.iter().map(NodeId::to_string)).join(", ");
     format!(
         "this node's data directory is empty, and a new cluster forms only when all voters are running and empty. Waiting for \
-         voters: {ids}. Start them. If the cluster has run before, mount this node's disk; if most voters have lost their \
+         voters: {ids}. Start any that are down. If the cluster has run before, mount this node's disk; if most voters have lost their \
          disks, run `vltava cluster recover` on a survivor. To create a cluster without those voters, remove them from \
          --voters (controller.quorum.voters) and add them later with --join"
     )
