@@ -19,8 +19,12 @@ use types::{Text, TopicId};
 pub const REPLICAS: usize = 3;
 pub(crate) const MINIMUM: &str = "min.insync.replicas";
 pub(crate) const IMPLIED_MINIMUM: &str = "2";
-/// A read-only topic config that DescribeConfigs returns only if it is requested by name: whether [`is_unreplicated`] holds.
-pub const UNREPLICATED: &str = "vltava.unreplicated";
+/// A read-only topic config that DescribeConfigs returns only if it is requested by name: `GROWING`, `UNREPLICATED` or `fixed`.
+pub const STATUS: &str = "vltava.replication.status";
+/// The topic gains replicas when brokers join.
+pub const GROWING: &str = "growing";
+/// The health code `single_replica` names the topic.
+pub const UNREPLICATED: &str = "unreplicated";
 const BROKER_ID: &str = "-4";
 
 /// What the controller maintains for a topic. One that predates these defaults has no state, and is left as it is.
@@ -127,8 +131,7 @@ pub fn factor(image: &Image, settings: &Settings) -> i16 {
 
 /// Whether the topic has one replica, perhaps only because that was the default when it was created, and the cluster could give it more.
 /// An operator accepts that with `min.insync.replicas` on the topic, or with `default.replication.factor=1`.
-#[must_use]
-pub fn is_unreplicated(image: &Image, settings: &Settings, topic: &Topic) -> bool {
+fn is_unreplicated(image: &Image, settings: &Settings, topic: &Topic) -> bool {
     image.replication().get(topic.id).is_none()
         && has_single_replica(topic)
         && !image.topic_overrides(&topic.name).contains_key(MINIMUM)
@@ -137,7 +140,16 @@ pub fn is_unreplicated(image: &Image, settings: &Settings, topic: &Topic) -> boo
         && factor(image, settings) > 1
 }
 
-/// All topics for which [`is_unreplicated`] holds.
+/// The value of [`STATUS`].
+pub(crate) fn status(image: &Image, settings: &Settings, topic: &Topic) -> &'static str {
+    match image.replication().get(topic.id) {
+        Some(Replication::Growing { .. }) => GROWING,
+        None if is_unreplicated(image, settings, topic) => UNREPLICATED,
+        Some(Replication::Settled { .. }) | None => "fixed",
+    }
+}
+
+/// All topics for which `is_unreplicated` holds.
 pub fn unreplicated<'a>(image: &'a Image, settings: &'a Settings) -> impl Iterator<Item = &'a Arc<Topic>> {
     let may_have_any = applies(image) && factor(image, settings) > 1;
     image.topics().take_while(move |_| may_have_any).filter(|topic| is_unreplicated(image, settings, topic))

@@ -1,10 +1,10 @@
-//! Decides which topics must not be deleted, and which must not get more partitions.
+//! Decides which topics must not be deleted, and which must get neither more partitions nor a retention.
 //!
 //! The controller checks every deletion. A broker also checks internal topics before it forwards a request, because the
 //! controller may lack the broker's static settings, or run a release without them.
 
 use crate::api_error::refuse;
-use crate::config::{Overrides, Settings, Source};
+use crate::config::{Overrides, Settings, Source, TopicConfig};
 use crate::remote_storage::is_true;
 use crate::{Image, Refused, names, registry_topic};
 use types::Text;
@@ -45,6 +45,26 @@ pub(crate) fn check_added_partitions(settings: &Settings, topic: &str) -> Result
         POLICY_VIOLATION,
         "Topic '{topic}' is protected by {origin}: with more partitions, the state in it would be lost. To add them anyway, first \
          {remedy}."
+    )
+}
+
+/// Fails if a change of its configs would let retention delete the records of a protected internal topic.
+pub(crate) fn check_retention(
+    settings: &Settings,
+    topic: &str,
+    current: &Overrides,
+    next: &Overrides,
+) -> Result<(), Refused> {
+    let expires = |set| {
+        let config = TopicConfig::effective(settings, set);
+        config.cleanup_policy.delete && (config.retention_ms >= 0 || config.retention_bytes >= 0)
+    };
+    let Some((origin, remedy)) = protection(settings, topic).filter(|_| expires(next) && !expires(current)) else {
+        return Ok(());
+    };
+    refuse!(
+        POLICY_VIOLATION,
+        "Topic '{topic}' is protected by {origin}: retention would delete the state in it. To allow that, first {remedy}."
     )
 }
 

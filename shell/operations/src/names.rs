@@ -1,6 +1,6 @@
 //! Kafka's names for internal topics, quotas, SCRAM mechanisms and transaction states.
 
-pub use metadata::default_replication::UNREPLICATED;
+pub use metadata::default_replication::{STATUS as REPLICATION_STATUS, UNREPLICATED};
 pub use metadata::names::{CONSUMER_OFFSETS, SHARE_GROUP_STATE, TRANSACTION_STATE, is_internal};
 
 /// Kafka's quota names. The last is for IP addresses, and the others are for users and clients.

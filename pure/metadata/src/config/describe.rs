@@ -4,7 +4,7 @@ use super::definition::{Definition, Kind, UpdateMode};
 use super::{Overrides, Resource, ResourceKind, Settings, Source, definitions, listener, topic};
 use crate::Refused;
 use crate::api_error::refuse;
-use crate::default_replication::{self, IMPLIED_MINIMUM, MINIMUM, UNREPLICATED};
+use crate::default_replication::{self, IMPLIED_MINIMUM, MINIMUM, STATUS};
 use crate::image::Image;
 use types::{ErrorCode, Text};
 
@@ -60,13 +60,16 @@ pub fn describe(
     });
     let mut prefixed = if resource.kind == ResourceKind::Broker { listener_entries(settings) } else { Vec::new() };
     prefixed.retain(|entry| names.is_none_or(|names| names.contains(&entry.name)));
-    let asked = topic.filter(|_| names.is_some_and(|names| names.iter().any(|name| *name == UNREPLICATED)));
-    let unreplicated =
-        asked.map(|topic| unreplicated_entry(default_replication::is_unreplicated(image, settings, topic)));
-    let entries = entries.chain(prefixed).chain(unreplicated);
+    let asked = topic.filter(|_| names.is_some_and(|names| names.iter().any(|name| *name == STATUS)));
+    let status = asked.map(|topic| status_entry(default_replication::status(image, settings, topic)));
+    let entries = entries.chain(prefixed).chain(status);
     // The cluster-wide default resource lists only the configs that were set on it.
     let all_brokers = resource.kind == ResourceKind::Broker && resource.name.is_empty();
-    Ok(entries.filter(|entry| !all_brokers || entry.source == Source::DynamicDefaultBroker).collect())
+    // A tool that wrote back a minimum which nobody has set would lower that of all replicated topics.
+    let hides_minimum = crate::controller::is_minimum_stored_by_default(image, settings);
+    let is_set =
+        |entry: &ConfigEntry| entry.source == Source::DynamicDefaultBroker && !(hides_minimum && entry.name == MINIMUM);
+    Ok(entries.filter(|entry| !all_brokers || is_set(entry)).collect())
 }
 
 fn check(resource: &Resource, image: &Image, settings: &Settings) -> Result<(), Refused> {
@@ -104,15 +107,15 @@ fn default_entry(definition: &Definition, read_only: bool, value: Text) -> Confi
     entry(definition, read_only, vec![(definition.name, Source::Default, value)])
 }
 
-fn unreplicated_entry(is_unreplicated: bool) -> ConfigEntry {
+fn status_entry(status: &'static str) -> ConfigEntry {
     ConfigEntry {
-        name: Text::from_static(UNREPLICATED),
-        value: Some(is_unreplicated.to_string().into()),
+        name: Text::from_static(STATUS),
+        value: Some(Text::from_static(status)),
         source: Source::Default,
         read_only: true,
         sensitive: false,
-        kind: Kind::Boolean,
-        documentation: "Whether the health code single_replica names this topic.",
+        kind: Kind::String,
+        documentation: "Whether the topic gains replicas when brokers join, or the health code single_replica names it.",
         synonyms: Vec::new(),
     }
 }

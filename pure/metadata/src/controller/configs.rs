@@ -60,27 +60,28 @@ fn alter_one(
     let topic = image.topic_by_name(&resource.name).filter(|_| resource.kind == ResourceKind::Topic);
     let explicit = topic.map(|topic| image.explicit_overrides(topic));
     let current = explicit.as_ref().unwrap_or(stored);
-    let mut next = match change {
+    let (mut next, named) = match change {
         ConfigChange::Refused(refused) => return Err(refused.clone()),
         ConfigChange::Replace(given) => {
             let mut next = config::replace(settings, resource, given)?;
             deletion_protection::keep_unless_listed(current, &mut next);
-            min_isr::check(image, resource, (current, &next), given.iter().map(|(name, _)| name))?;
-            next
+            (next, Vec::from_iter(given.iter().map(|(name, _)| name)))
         }
         ConfigChange::Incremental(operations) => {
             let next = config::alter(settings, resource, current, operations)?;
-            min_isr::check(image, resource, (current, &next), operations.iter().map(|(name, _)| name))?;
-            next
+            (next, Vec::from_iter(operations.iter().map(|(name, _)| name)))
         }
     };
+    let is_cluster = resource.kind == ResourceKind::Broker && resource.name.is_empty();
+    let mut records = Vec::from_iter(is_cluster.then(|| min_isr::settle(image, settings, change, &mut next)).flatten());
+    min_isr::check(image, resource, (current, &next), named.into_iter())?;
+    topic.map_or(Ok(()), |topic| deletion_protection::check_retention(settings, &topic.name, current, &next))?;
     // Last, as in Kafka: an invalid value takes precedence over an unknown topic.
     check_topic(image, resource)?;
     super::mirror_topics::check_configs(image, resource, (current, &next))?;
     kafka.map_or(Ok(()), |kafka| kafka.check_configs(resource, current, &next))?;
     remote_storage::check_change(settings, kafka, resource, (current, &next))?;
     let resource = Resource { kind: resource.kind, name: resource.name.detached() };
-    let mut records = Vec::from_iter(min_isr::choice(image, &resource, change, &next));
     if let Some(topic) = topic.filter(|topic| image.implies_minimum(topic)) {
         if next.contains_key(MINIMUM) {
             records.push(default_replication::record(topic.id, Some(Replication::Settled { implies_minimum: false })));

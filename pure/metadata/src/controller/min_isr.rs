@@ -9,8 +9,8 @@ use super::partition_change::keeps_eligible;
 use crate::Refused;
 use crate::api_error::refuse;
 use crate::cluster_state::{self, broker_config_record};
-use crate::config::{Operation, Overrides, Resource, ResourceKind, Settings};
-use crate::default_replication::MINIMUM;
+use crate::config::{Overrides, Resource, ResourceKind, Settings};
+use crate::default_replication::{MINIMUM, applies};
 use crate::generated::Record;
 use crate::image::Image;
 use types::Text;
@@ -31,24 +31,36 @@ pub(super) fn is_explicit(image: &Image, settings: &Settings) -> bool {
         || image.brokers().any(|broker| overrides(broker.id).is_some_and(|set| set.contains_key(MINIMUM)))
 }
 
-/// Records that a change sets the cluster-wide value to 1. AlterConfigs must repeat every value, so there only a new one counts.
-pub(super) fn choice(image: &Image, resource: &Resource, change: &ConfigChange, next: &Overrides) -> Option<Record> {
+/// Whether the cluster-wide value is only the 1 that `unify` has stored. The cluster's defaults then seem not to have one.
+pub(crate) fn is_stored_by_default(image: &Image, settings: &Settings) -> bool {
+    keeps_eligible(image) && applies(image) && !is_explicit(image, settings)
+}
+
+/// Completes a change of the cluster's defaults to `next`, and returns the record of whether an operator has now set 1. A 1 that
+/// the change leaves out stays, and is a default again.
+pub(super) fn settle(
+    image: &Image,
+    settings: &Settings,
+    change: &ConfigChange,
+    next: &mut Overrides,
+) -> Option<Record> {
+    let is_one = |set: &Overrides| set.get(MINIMUM).is_some_and(|value| value.trim().parse() == Ok(1));
+    let was_one = image.overrides(&Resource::new(ResourceKind::Broker, "")).is_some_and(is_one);
+    let was_chosen = cluster_state::get(image, CHOSEN).is_some();
+    if was_one && !next.contains_key(MINIMUM) && keeps_eligible(image) && applies(image) {
+        next.insert(MINIMUM.into(), "1".into());
+        return was_chosen.then(|| cluster_state::record(CHOSEN, None));
+    }
     let is_set = match change {
-        ConfigChange::Incremental(all) => {
-            all.iter().any(|(name, it)| *name == *MINIMUM && matches!(it, Operation::Set(_)))
-        }
-        ConfigChange::Replace(_) | ConfigChange::Refused(_) => {
-            image.overrides(resource).and_then(|current| current.get(MINIMUM)) != next.get(MINIMUM)
-        }
+        ConfigChange::Incremental(all) => all.iter().any(|(name, _)| *name == *MINIMUM),
+        // AlterConfigs must repeat every value that is listed.
+        ConfigChange::Replace(_) | ConfigChange::Refused(_) => !was_one || is_stored_by_default(image, settings),
     };
-    let is_one = next.get(MINIMUM).is_some_and(|value| value.trim().parse() == Ok(1));
-    let is_cluster = resource.kind == ResourceKind::Broker && resource.name.is_empty();
-    (is_set && is_one && is_cluster && cluster_state::get(image, CHOSEN).is_none())
-        .then(|| cluster_state::record(CHOSEN, Some(1)))
+    (is_set && is_one(next) && !was_chosen).then(|| cluster_state::record(CHOSEN, Some(1)))
 }
 
 pub(super) fn is_choice(record: &Record) -> bool {
-    cluster_state::set_by(record, CHOSEN).is_some()
+    matches!(record, Record::Config(config) if config.name == CHOSEN)
 }
 
 /// The records that establish a single value, if none is stored yet or a broker overrides it. The highest value known

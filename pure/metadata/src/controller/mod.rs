@@ -55,6 +55,7 @@ pub use features::SUPPORTED_FEATURES;
 pub use liveness::Liveness;
 pub use log_comparison::ElectionPlan;
 pub use log_reports::{ElectionWait, LogCondition, LogReport, Waiting};
+pub(crate) use min_isr::is_stored_by_default as is_minimum_stored_by_default;
 pub(crate) use partition_change::confirms_sole_leader;
 pub use quotas::QuotaChange;
 pub use topics::auto as auto_topic;

@@ -6,9 +6,10 @@ use crate::model::{
     DEFAULT_ITERATIONS, Manifest, Registration, SchemaVersion, Secret, Subject, Topic, User, entity_label,
 };
 use crate::selection::{Section, Selector};
+use metadata::default_replication::{GROWING, STATUS};
 use operations::schemas::{Error, RegistryClient, SubjectVersion, Version};
-use std::collections::BTreeMap;
-use vltava_client::{ErrorCode, Text};
+use std::collections::{BTreeMap, BTreeSet};
+use vltava_client::{Config, ErrorCode, Text};
 
 #[derive(Default)]
 pub struct Export {
@@ -26,6 +27,14 @@ impl Cluster {
         Ok(topics.iter().any(|it| it.error != ErrorCode::UNKNOWN_TOPIC_OR_PARTITION))
     }
 
+    /// The topics whose replication factor nobody has chosen, and which a manifest must not hold back when the cluster grows.
+    async fn growing_topics(&self, names: &[Text]) -> Result<BTreeSet<Text>> {
+        let described = self.client.topic_configs(names, &[Text::from_static(STATUS)]).await;
+        let described = described.map_err(self.context("describing topics"))?.into_iter();
+        let is_growing = |configs: &Vec<Config>| Config::value_of(configs, STATUS) == Some(GROWING);
+        Ok(described.filter(|(_, configs)| configs.as_ref().is_ok_and(is_growing)).map(|(name, _)| name).collect())
+    }
+
     /// Exports the selected resources, or without a selector all of them. Subjects need a registry.
     pub async fn export(&self, only: &[Selector]) -> Result<Export> {
         let selects = |section, name: &str| only.is_empty() || only.iter().any(|it| it.covers(section, name));
@@ -38,8 +47,10 @@ impl Cluster {
             if denied.iter().any(|it| !snapshot.is_internal(it)) || self.may_hide_topics(node).await? {
                 omitted.push("any topics that this principal may not describe".to_owned());
             }
+            let growing = self.growing_topics(&Vec::from_iter(snapshot.topics.keys().cloned())).await?;
             for (name, state) in snapshot.topics.iter().filter(|(name, _)| !snapshot.is_internal(name)) {
-                let (partitions, replication_factor) = (Some(state.partitions), Some(state.replication_factor));
+                let partitions = Some(state.partitions);
+                let replication_factor = Some(state.replication_factor).filter(|_| !growing.contains(name));
                 manifest
                     .topics
                     .insert(name.clone(), Topic { partitions, replication_factor, config: state.overrides.clone() });

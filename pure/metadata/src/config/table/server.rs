@@ -165,7 +165,7 @@ pub const TABLE: &[Definition] = &[
     ),
     boolean(crate::deletion_protection::BROKER_SETTING, "true").cluster_wide().since(6).doc(
         "Refuses to delete `__consumer_offsets`, `__transaction_state`, `__share_group_state` and the schema registry's \
-         topic, or to add partitions to them. It cannot be set dynamically while a node runs Kafka.",
+         topic, to add partitions to them, or to put them under retention. It cannot be set dynamically while a node runs Kafka.",
     ),
     string("vltava.log.format", "text")
         .valid(Valid::OneOf(&["text", "json"]))

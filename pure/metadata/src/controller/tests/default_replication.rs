@@ -60,6 +60,12 @@ fn all_brokers() -> Resource {
     Resource::new(ResourceKind::Broker, "")
 }
 
+fn cluster_defaults(scenario: &Scenario) -> Vec<(Text, Option<Text>)> {
+    let (image, settings) = (&scenario.cluster.committed, &scenario.cluster.controller.settings);
+    let entries = config::describe(&all_brokers(), image, settings, None).expect("it exists");
+    entries.into_iter().map(|entry| (entry.name, entry.value)).collect()
+}
+
 #[test]
 fn a_topic_gets_a_replica_on_each_broker_up_to_three() {
     for (brokers, factor, minimum) in [(1, 1, 1), (2, 2, 1), (3, 3, 2), (5, 3, 2)] {
@@ -166,8 +172,8 @@ fn a_later_setting_of_the_cluster_replaces_the_implied_minimum() {
     for value in ["1", "3"] {
         let mut scenario = with(3, &[]);
         create(&mut scenario, "t", 1, -1);
-        // A tool that rewrites all cluster defaults has chosen nothing.
-        let repeated = ConfigChange::Replace(vec![(MINIMUM.into(), Some("1".into()))]);
+        // A tool that writes back all cluster defaults has chosen nothing.
+        let repeated = ConfigChange::Replace(cluster_defaults(&scenario));
         assert_eq!(scenario.cluster.alter(all_brokers(), repeated), "ok");
         assert_eq!(state(&scenario, "t"), "3 replicas, minimum 2");
         assert_eq!(scenario.cluster.alter(all_brokers(), set(MINIMUM, value)), "ok");
@@ -176,6 +182,23 @@ fn a_later_setting_of_the_cluster_replaces_the_implied_minimum() {
             [state(&scenario, "t"), state(&scenario, "u")],
             [(); 2].map(|()| format!("3 replicas, minimum {value}"))
         );
+    }
+}
+
+#[test]
+fn deleting_a_cluster_wide_minimum_of_one_restores_the_default() {
+    let mut scenario = with(3, &[]);
+    create(&mut scenario, "t", 1, -1);
+    let one = vec![(MINIMUM.into(), Some("1".into()))];
+    for change in [set(MINIMUM, "1"), ConfigChange::Replace(one.clone())] {
+        assert_eq!(scenario.cluster.alter(all_brokers(), change), "ok");
+        assert_eq!(
+            (cluster_defaults(&scenario), state(&scenario, "t").as_str()),
+            (one.clone(), "3 replicas, minimum 1")
+        );
+        let delete = ConfigChange::Incremental(vec![(MINIMUM.into(), Operation::Delete)]);
+        assert_eq!(scenario.cluster.alter(all_brokers(), delete), "ok");
+        assert_eq!((cluster_defaults(&scenario), state(&scenario, "t").as_str()), (vec![], "3 replicas, minimum 2"));
     }
 }
 
@@ -218,11 +241,15 @@ fn older_topics_keep_their_behavior_and_single_replicas_are_named() {
 }
 
 #[test]
-fn internal_topics_are_neither_deleted_nor_given_partitions() {
+fn internal_topics_are_neither_deleted_nor_given_partitions_or_a_retention() {
     let mut scenario = with(3, &[]);
     for name in [CONSUMER_OFFSETS, "_schemas"] {
         create(&mut scenario, name, 1, 3);
         assert_eq!(state(&scenario, name), "3 replicas, minimum 2");
+        assert_eq!(scenario.cluster.alter(Resource::topic(name), set("cleanup.policy", "compact")), "ok");
+        for change in [set("cleanup.policy", "compact,delete"), ConfigChange::Replace(Vec::new())] {
+            assert!(scenario.cluster.alter(Resource::topic(name), change).starts_with("POLICY_VIOLATION"));
+        }
         let topics = vec![NewPartitions { topic: name.into(), count: 2, assignments: None }];
         scenario.decide(Command::CreatePartitions { topics, validate_only: false });
         scenario.decide(Command::DeleteTopics { topics: vec![TopicName { name: Some(name.into()), id: Uuid::ZERO }] });

@@ -4,7 +4,7 @@ use crate::cluster_snapshot::ClusterSnapshot;
 use crate::commands::reassignment::{self, ReassignOptions};
 use crate::plan::resize;
 use clap::Args;
-use operations::names::UNREPLICATED;
+use operations::names::{REPLICATION_STATUS, UNREPLICATED};
 use operations::reassignment_plan::{Plan, notes};
 use std::collections::BTreeSet;
 use terminal::error::CliError;
@@ -82,11 +82,14 @@ async fn unreplicated(session: &Session) -> Result<Vec<Topic>, CliError> {
     let doing = || session.context("listing the unreplicated topics".to_owned());
     let mut topics = session.client.overview().await.map_err(doing())?.topics;
     let names = Vec::from_iter(topics.iter().map(|topic| topic.name.clone()));
-    let described = session.client.topic_configs(&names, &[Text::from_static(UNREPLICATED)]).await.map_err(doing())?;
+    let described =
+        session.client.topic_configs(&names, &[Text::from_static(REPLICATION_STATUS)]).await.map_err(doing())?;
     let mut found = BTreeSet::new();
     for (name, configs) in described {
         match configs {
-            Ok(configs) => found.extend((Config::value_of(&configs, UNREPLICATED) == Some("true")).then_some(name)),
+            Ok(configs) => {
+                found.extend((Config::value_of(&configs, REPLICATION_STATUS) == Some(UNREPLICATED)).then_some(name))
+            }
             Err(refused) => session.warn(&format!("skipping topic `{name}`: {refused}")),
         }
     }

@@ -291,6 +291,7 @@ fn doctor_checks_share_state_and_streams_groups() {
     let _member = StreamsMember::join(world.bootstrap(), "app", "missing");
     await_match(&world, "group list", "NotReady");
     world.run("topic delete-records jobs:0 --before 2");
+    world.run("config alter --broker default vltava.internal.topics.deletion.protection=false");
     world.run("topic alter __share_group_state --config retention.ms=604800000");
     let report = world.run("doctor");
     let findings = report.rsplit_once(" ok\n").map_or(report.as_str(), |(_, findings)| findings);
