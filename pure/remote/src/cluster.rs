@@ -120,6 +120,12 @@ pub fn created_at(key: &str) -> Timestamp {
     Timestamp(time.unwrap_or(0))
 }
 
+/// The directory with all objects of a cluster.
+#[must_use]
+pub fn root_directory(cluster_id: &str) -> String {
+    keys::root(cluster_id)
+}
+
 pub(crate) fn deleted_directory(cluster_id: &str) -> String {
     format!("{}/deleted", keys::root(cluster_id))
 }

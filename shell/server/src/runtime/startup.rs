@@ -52,6 +52,7 @@ pub(super) fn prepare(config: &mut Config) -> Result<Prepared, String> {
     descriptors::raise_limit();
     let budget = budget::create(&config.settings)?;
     let location = Location::of(&config.settings)?;
+    let bucket_dir = location.as_ref().and_then(Location::directory).map(Path::to_path_buf);
     mounts::refuse_unmounted(config)?;
     let mut restored = Restored::find(config)?;
     if let Some(restored) = &restored {
@@ -130,6 +131,7 @@ pub(super) fn prepare(config: &mut Config) -> Result<Prepared, String> {
     let booted = broker::boot_with_budget(start, storage, Arc::clone(&budget));
     let mut booted = booted.inspect_err(|_| loopback::unmark_unused(&present)).map_err(|error| error.to_string())?;
     mounts::remember(config);
+    close_directories(config, &present, bucket_dir.as_deref(), &booted.cluster_id);
     config.warn(exposure::warning(config, addresses.iter().copied().chain(peer)));
     booted.shards[0].set_configuration_warnings(config.warnings.clone());
     for note in &config.notes {
@@ -218,14 +220,18 @@ fn open_bucket(
     }
     location.create_directory()?;
     let is_read_only = config.settings.get(setting!(broker::remote_storage::READ_ONLY));
-    location
-        .directory()
-        .filter(|_| !is_read_only)
-        .into_iter()
-        .for_each(|path| modes::close_to_others(path, modes::is_of_bucket));
     let bucket = Arc::new(ObjectBucket::open(location)?);
     remote::check_access(&bucket, is_new, is_read_only)?;
     Ok(bucket)
+}
+
+/// Call it only once the start is validated: a refused one may have named the wrong directory.
+fn close_directories(config: &Config, disks: &[LocalDisk], bucket_dir: Option<&Path>, cluster_id: &str) {
+    disks.iter().map(LocalDisk::root).for_each(modes::close_log_directory);
+    let is_read_only = config.settings.get(setting!(broker::remote_storage::READ_ONLY));
+    if let Some(bucket_dir) = bucket_dir.filter(|_| !is_read_only) {
+        modes::close_in_bucket(bucket_dir, cluster_id);
+    }
 }
 
 /// The bootstrap servers to join, and the cluster id if it comes from them or from ZooKeeper.

@@ -23,10 +23,16 @@ fn new_files_are_private_and_existing_directories_are_closed_to_other_users() {
     assert_eq!(node.run("find data bucket -perm /077"), "");
     node.run("chmod -R go+rX data bucket");
     node.serve(SERVE);
-    assert_eq!([node.mode("data"), node.mode("bucket")], [0o750; 2]);
-    node.run("mkdir data/postgresql bucket/photos; chmod 755 data bucket");
+    let cluster = format!("bucket/{}", node.run("sed -n 's/^cluster.id=//p' data/meta.properties").trim());
+    assert_eq!([node.mode("data"), node.mode(&cluster), node.mode("bucket")], [0o750, 0o750, 0o755]);
+    node.kill();
+    node.run("chmod 755 data");
+    node.refuse(&format!("timeout 60 {SERVE} --set vltava.cluster.id=another"), "(CLUSTER_ID) is another");
+    assert_eq!(node.mode("data"), 0o755, "a refused start closes nothing");
+    node.run("mkdir data/postgresql bucket/photos; chmod 755 bucket/*");
     node.serve(SERVE);
-    assert_eq!([node.mode("data"), node.mode("bucket")], [0o755; 2], "other programs use them");
+    assert_eq!([node.mode("data"), node.mode("bucket/photos")], [0o755; 2], "other programs use them");
+    assert_eq!(node.mode(&cluster), 0o750);
     // As in the images, whose volumes work with any user id.
     node.run("chmod 1777 data");
     node.serve(SERVE);

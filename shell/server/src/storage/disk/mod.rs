@@ -70,9 +70,8 @@ impl LocalDisk {
         self.inner.root.clone()
     }
 
-    /// Restricts the directory and the metadata, if Kafka or an earlier release left them readable for all users.
+    /// Restricts the metadata, if Kafka or an earlier release left it readable for all users.
     pub(crate) fn made_private(self) -> LocalDisk {
-        modes::close_to_others(self.root(), modes::is_of_log_directory);
         for name in self.list("").iter().flatten().filter(|name| modes::holds_secrets(name)) {
             modes::restrict(&self.full(name));
         }

@@ -14,6 +14,8 @@ use std::sync::OnceLock;
 /// Unset in a process that embeds the server, whose umask is not ours to change.
 static INHERITED_UMASK: OnceLock<Mode> = OnceLock::new();
 
+const STICKY: u32 = 0o1000;
+
 /// The name prefixes of the metadata log and its copies in a log directory.
 const METADATA: [&str; 4] =
     [".vltava_bootstrap", "__cluster_metadata", ".vltava_zookeeper_metadata", "bootstrap.checkpoint"];
@@ -38,7 +40,6 @@ pub fn follow_shared_directory(path: &Path) {
 
 /// Keeps what the inherited umask allows to those who may write to a bucket's directory: they are nodes with other user ids.
 pub fn follow_shared_bucket(path: &Path) {
-    const STICKY: u32 = 0o1000;
     follow_shared_directory(path);
     let mode = fs::metadata(path).map_or(0, |found| found.mode());
     if let Some(inherited) = INHERITED_UMASK.get().filter(|_| mode & 0o022 != 0 && mode & STICKY == 0) {
@@ -47,7 +48,7 @@ pub fn follow_shared_bucket(path: &Path) {
 }
 
 /// Whether Vltava or Kafka may have put an entry of this name into a log directory.
-pub fn is_of_log_directory(name: &str) -> bool {
+fn is_of_log_directory(name: &str) -> bool {
     let is_partition = |name: &str| name.rsplit_once('-').is_some_and(|(_, index)| index.parse::<u32>().is_ok());
     name.starts_with('.')
         || name.contains("checkpoint")
@@ -57,9 +58,19 @@ pub fn is_of_log_directory(name: &str) -> bool {
         || ["before-", "vltava"].iter().any(|word| name.contains(word))
 }
 
-/// Whether this is the name of a cluster's directory in a bucket.
-pub fn is_of_bucket(name: &str) -> bool {
-    name.starts_with('.') || name.contains("vltava") || name.len() == 22
+/// Denies other users a formatted log directory.
+pub fn close_log_directory(path: &Path) {
+    if path.join(broker::MetaProperties::FILE).exists() {
+        close_to_others(path, is_of_log_directory);
+    }
+}
+
+/// Denies other users a cluster's subdirectory of a `file://` bucket. The bucket itself may be any directory, such as `/mnt`.
+pub fn close_in_bucket(bucket: &Path, cluster_id: &str) {
+    let is_shared_with_all = fs::metadata(bucket).is_ok_and(|found| found.mode() & (STICKY | 0o002) == 0o002);
+    if !is_shared_with_all {
+        close_to_others(&bucket.join(broker::remote::cluster::root_directory(cluster_id)), |_| true);
+    }
 }
 
 /// Denies other users an existing directory, and with it all its files, whatever their number and modes.
@@ -67,7 +78,7 @@ pub fn is_of_bucket(name: &str) -> bool {
 /// The group's access stays: a backup may rely on it, and the kubelet would otherwise rewrite the modes of a whole volume. A
 /// directory that everyone may write to, or that belongs to another user, is set up for several user ids and stays too. So does one
 /// with an entry that is not `is_own`, such as `/data` or a mistaken `/var/lib`, because other programs need it.
-pub fn close_to_others(path: &Path, is_own: fn(&str) -> bool) {
+fn close_to_others(path: &Path, is_own: fn(&str) -> bool) {
     let Some(found) = fs::metadata(path).ok().filter(|found| found.uid() == geteuid().as_raw()) else { return };
     if found.mode() & 0o005 == 0 || found.mode() & 0o002 != 0 {
         return;
