@@ -40,6 +40,7 @@ impl<D: Disk> Log<D> {
             || !active.times.is_written()
             || self.producer_schedule.is_snapshot_due()
             || self.durability.is_start_pending()
+            || self.needs_arrivals_retry()
             || self.verification.is_pending()
             || self.has_obsolete_remote_marker()
         {
@@ -60,6 +61,9 @@ impl<D: Disk> Log<D> {
     }
 
     fn maintain(&mut self, now: Now, jobs: &mut Vec<Job<D>>) -> Result<(), Error> {
+        if self.needs_arrivals_retry() {
+            self.durability.sealed_changed();
+        }
         let idle = !self.open_files.has_grown(self.end);
         self.open_files.tick(now.at, self.end);
         if idle || self.active_ref().offsets.unwritten_entries() >= UNWRITTEN_ENTRIES_MAX {
@@ -150,8 +154,10 @@ impl<D: Disk> Log<D> {
     pub fn stop(&mut self) -> Result<(), Error> {
         self.active().note_time();
         self.write_indexes()?;
-        if let Some(version) = self.unwritten_arrivals().and_then(|arrivals| arrivals.write(&self.disk)) {
-            self.arrivals_written(version);
+        match self.unwritten_arrivals().map(|arrivals| arrivals.write(&self.disk)) {
+            Some(Ok(version)) => self.arrivals_written(version),
+            Some(Err(_)) => self.arrivals_failed(),
+            None => {}
         }
         self.save_producers()?;
         Ok(self.deletions.take_obsolete().iter().try_for_each(|path| self.disk.remove(path))?)

@@ -15,6 +15,8 @@ pub(crate) const REMOTE: &str = "vltava_remote";
 pub(crate) const INHERITED: &str = "vltava_inherited";
 /// When the records with old timestamps arrived.
 pub(crate) const ARRIVALS: &str = "vltava_arrivals";
+/// An empty marker file: a write of the arrivals has failed, so they may lack records below the recovery point.
+pub(crate) const UNWRITTEN_ARRIVALS: &str = "vltava_unwritten_arrivals";
 /// The subdirectory in which remote records are assembled before they become local segments again.
 pub(crate) const RECALL: &str = "vltava_recall";
 /// An empty file that the operator creates: the next recovery accepts the loss of missing and damaged records, and removes it.

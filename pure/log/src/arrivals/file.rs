@@ -5,11 +5,16 @@
 //!
 //! A sync job writes it, so it covers the records below the recovery point. Above it, a crash may have come first, and the
 //! modification time of a segment stands in. No other modification time is used, because a copy of the directory changes them.
+//!
+//! A full disk must still sync and shut down, so a failed write does not hold the recovery point back. Each tick retries it, and
+//! until then an empty marker, which needs no data block, makes recovery use the modification times of all segments.
 
 use super::{Arrival, Arrivals, precision_ms};
-use crate::{Disk, DiskFile, Error, ErrorKind, Log, Open, names};
+use crate::recovery::leftovers::Contents;
+use crate::{Disk, DiskError, DiskFile, Error, ErrorKind, Log, Open, names};
 use std::collections::BTreeMap;
 use std::fmt::Write;
+use std::sync::Arc;
 use types::{Offset, Timestamp};
 
 const BYTES_MAX: usize = 64 << 10;
@@ -19,44 +24,82 @@ pub(crate) type LastWrites = BTreeMap<Offset, Timestamp>;
 
 /// The contents of the file, for a sync job to write.
 pub(crate) struct Unwritten {
-    path: String,
+    directory: Arc<str>,
     text: String,
     version: u32,
+    /// The marker may exist.
+    has_failed: bool,
 }
 
 impl Unwritten {
-    /// Returns the version, if it is durable. After a failure the records are still intact, and the next sync tries again.
-    pub(crate) fn write<D: Disk>(&self, disk: &D) -> Option<u32> {
-        disk.write_small(&self.path, self.text.as_bytes(), true).ok().map(|()| self.version)
+    /// Returns the version, once it is durable.
+    pub(crate) fn write<D: Disk>(&self, disk: &D) -> Result<u32, DiskError> {
+        let path = |name: &str| format!("{}/{name}", self.directory);
+        let result = disk.write_small(&path(names::ARRIVALS), self.text.as_bytes(), true);
+        let marker = path(names::UNWRITTEN_ARRIVALS);
+        if result.is_err() {
+            // If this fails too, only the retry is left.
+            let _ = disk.open(&marker, Open::Create).and_then(|_| disk.sync_folder(&self.directory));
+        } else if self.has_failed {
+            // A marker that stays can only prolong retention.
+            let _ = disk.remove(&marker);
+        }
+        result.map(|()| self.version)
     }
 }
 
 impl<D: Disk> Log<D> {
     pub(crate) fn unwritten_arrivals(&self) -> Option<Unwritten> {
         let state = self.arrival_state();
-        (state.written != Some(state.version) && self.durability.has_directory()).then(|| Unwritten {
-            path: self.path_of(names::ARRIVALS),
+        self.has_unwritten_arrivals().then(|| Unwritten {
+            directory: self.identity.folder.clone(),
             text: encode(state.copied_until, state.table.steps()),
             version: state.version,
+            has_failed: state.has_failed,
         })
     }
 
+    fn has_unwritten_arrivals(&self) -> bool {
+        let state = self.arrival_state();
+        state.written != Some(state.version) && self.durability.has_directory()
+    }
+
+    pub(crate) fn needs_arrivals_retry(&self) -> bool {
+        self.arrival_state().has_failed && self.has_unwritten_arrivals()
+    }
+
+    /// The next tick makes a sync due. Doing that here would repeat it without a pause while the disk is full.
+    pub(crate) fn arrivals_failed(&mut self) {
+        self.arrival_state_mut().has_failed = true;
+    }
+
     pub(crate) fn arrivals_written(&mut self, version: u32) {
-        self.arrival_state_mut().written = Some(version);
+        let state = self.arrival_state_mut();
+        state.written = Some(version);
+        state.has_failed = false;
         if version != self.arrival_state().version {
             self.durability.sealed_changed();
         }
     }
 
-    /// Loads the file if it `exists`. It may lack the records from `uncertain_from` on.
+    /// Loads the file if it exists. It may lack the records from `uncertain_from` on.
     pub(crate) fn load_arrivals(
         &mut self,
         now: Timestamp,
-        exists: bool,
+        contents: &Contents,
         (mut uncertain_from, last_writes): (Offset, &LastWrites),
         notes: &mut Vec<String>,
     ) -> Result<(), Error> {
-        if exists {
+        if contents.has_unwritten_arrivals {
+            let path = self.disk.describe(&self.path_of(names::ARRIVALS));
+            notes.push(format!(
+                "{path} could not be written; old records are retained from their segments' last change on"
+            ));
+            uncertain_from = Offset::ZERO;
+            self.arrivals_failed();
+            self.arrivals_changed();
+        }
+        if contents.has_arrivals {
             let path = self.path_of(names::ARRIVALS);
             let bytes = match self.disk.read_small(&path, BYTES_MAX) {
                 Err(error) if error.kind == ErrorKind::TooManyFiles => return Err(error.into()),

@@ -45,6 +45,8 @@ pub(crate) struct ArrivalState {
     /// Changes with whatever the file must have.
     version: u32,
     written: Option<u32>,
+    /// The last write of the file has failed.
+    has_failed: bool,
 }
 
 impl Default for ArrivalState {
@@ -54,8 +56,13 @@ impl Default for ArrivalState {
 }
 
 impl ArrivalState {
-    const EMPTY: ArrivalState =
-        ArrivalState { table: Arrivals::EMPTY, copied_until: Timestamp::NONE, version: 0, written: Some(0) };
+    const EMPTY: ArrivalState = ArrivalState {
+        table: Arrivals::EMPTY,
+        copied_until: Timestamp::NONE,
+        version: 0,
+        written: Some(0),
+        has_failed: false,
+    };
 
     /// Writes of old records up to this time are accounted for.
     fn known_until(&self) -> Timestamp {

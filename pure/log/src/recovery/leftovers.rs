@@ -24,6 +24,7 @@ pub(crate) struct Contents {
     pub has_metadata: bool,
     pub has_epochs: bool,
     pub has_arrivals: bool,
+    pub has_unwritten_arrivals: bool,
     pub is_inherited: bool,
     pub accepts_loss: bool,
     /// Segments that have an index but no `.log` file.
@@ -189,6 +190,7 @@ fn contents<D: Disk>(dir: PartitionDir<'_, D>, notes: &mut Vec<String>) -> Resul
                 names::PARTITION_METADATA => contents.has_metadata = true,
                 names::LEADER_EPOCH_CHECKPOINT => contents.has_epochs = true,
                 names::ARRIVALS => contents.has_arrivals = true,
+                names::UNWRITTEN_ARRIVALS => contents.has_unwritten_arrivals = true,
                 names::INHERITED => contents.is_inherited = true,
                 names::ACCEPT_LOSS => contents.accepts_loss = true,
                 _ => {}

@@ -230,7 +230,7 @@ impl<D: Disk> Recovery<D> {
         }
         let has_crashed = self.trust != Trust::Stopped && !evidence.is_takeover;
         let uncertain_from = if has_crashed { log.synced_offset() } else { log.end };
-        log.load_arrivals(self.now.wall, contents.has_arrivals, (uncertain_from, &last_writes), &mut report.notes)?;
+        log.load_arrivals(self.now.wall, &contents, (uncertain_from, &last_writes), &mut report.notes)?;
         self.write_derived_files(&mut log, &epochs)?;
         self.remove_markers(&log, &contents, &mut report)?;
         if self.trust == Trust::Killed {

@@ -34,8 +34,8 @@ pub struct Synced {
     deleted_to: Option<Offset>,
     generation: Generation,
     snapshots: Vec<Staged>,
-    /// The version of the arrivals that it has written.
-    arrivals: Option<u32>,
+    /// The version of the arrivals that it has written, or why it could not.
+    arrivals: Option<Result<u32, DiskError>>,
     result: Result<(), DiskError>,
 }
 
@@ -51,8 +51,13 @@ impl<D: Disk> SyncJob<D> {
     #[must_use]
     pub fn run(self) -> Synced {
         let SyncJob { up_to, cleaned_to, deleted_to, generation, .. } = self;
-        let arrivals = self.arrivals.as_ref().and_then(|arrivals| arrivals.write(&self.disk));
-        let (result, (queued, directory)) = (self.sync(), self.snapshots);
+        let arrivals = self.arrivals.as_ref().map(|arrivals| arrivals.write(&self.disk));
+        // Without a descriptor there is no marker either, so the recovery point waits for the retry.
+        let opened = match &arrivals {
+            Some(Err(error)) if error.kind == ErrorKind::TooManyFiles => Err(error.clone()),
+            Some(_) | None => Ok(()),
+        };
+        let (result, (queued, directory)) = (self.sync().and(opened), self.snapshots);
         let write = |frozen| Staged::write(&self.disk, &directory, frozen, true);
         let snapshots = if result.is_ok() { queued.into_iter().map(write).collect() } else { Vec::new() };
         Synced { up_to, cleaned_to, deleted_to, generation, snapshots, arrivals, result }
@@ -155,6 +160,9 @@ impl<D: Disk> Log<D> {
     /// A failed sync may have lost data, so it is fatal. One that could not open its files has lost nothing and is
     /// retried.
     pub fn sync_done(&mut self, synced: Synced) -> Result<(), Error> {
+        if matches!(synced.arrivals, Some(Err(_))) {
+            self.arrivals_failed();
+        }
         match synced.result {
             Ok(()) => {}
             Err(error) if error.kind == ErrorKind::TooManyFiles => {
@@ -163,7 +171,9 @@ impl<D: Disk> Log<D> {
             }
             Err(error) => return Err(Error::Failed(error)),
         }
-        synced.arrivals.into_iter().for_each(|version| self.arrivals_written(version));
+        if let Some(Ok(version)) = synced.arrivals {
+            self.arrivals_written(version);
+        }
         self.snapshots_staged(synced.snapshots)?;
         if synced.generation == self.durability.generation() {
             self.durability.advance(synced.up_to);

@@ -14,6 +14,7 @@ const MINUTE: i64 = 60_000;
 const HOUR: i64 = 60 * MINUTE;
 const DAY: i64 = 24 * HOUR;
 const FILE: &str = "t-0/vltava_arrivals";
+const MARKER: &str = "t-0/vltava_unwritten_arrivals";
 
 /// Times are relative to the start of the test.
 fn at(ms: i64) -> Now {
@@ -60,6 +61,11 @@ impl Subject {
     fn sync(&mut self) {
         let synced = self.log.start_sync().run();
         self.log.sync_done(synced).unwrap();
+    }
+
+    fn fail_writes(&self, kind: log::ErrorKind, times: u32) {
+        let path = FILE.to_owned();
+        self.log.disk().inject(Fault { operation: Operation::Change, path, kind, after: 0, times, torn_bytes: 0 });
     }
 
     fn wait_until(&mut self, now: i64) {
@@ -189,14 +195,41 @@ fn a_damaged_file_keeps_the_records_and_is_replaced() {
 }
 
 #[test]
-fn a_failed_write_of_the_file_is_repeated_by_the_next_sync() {
+fn a_failed_write_of_the_file_is_repeated_after_the_next_tick() {
     let mut subject = Subject::backfilled();
-    let (path, kind) = (FILE.to_owned(), log::ErrorKind::Full);
-    subject.log.disk().inject(Fault { operation: Operation::Change, path, kind, after: 0, times: 1, torn_bytes: 0 });
+    subject.fail_writes(log::ErrorKind::Full, 1);
     subject.sync();
     assert!(!subject.log.disk().exists(FILE) && !subject.log.has_sealed_unsynced());
+    assert_eq!(subject.log.synced_offset(), Offset(1));
+    subject.wait_until(1000);
+    assert!(subject.log.has_sealed_unsynced());
     subject.sync();
+    assert!(subject.log.disk().exists(FILE) && !subject.log.disk().exists(MARKER));
     assert_eq!(subject.restart(Stop::PowerLoss, DAY).expiry_hour(), 7 * 24);
+}
+
+#[test]
+fn a_backfill_survives_a_restart_while_the_file_cannot_be_written() {
+    for stop in [Stop::Clean, Stop::Kill] {
+        let mut subject = Subject::backfilled();
+        subject.fail_writes(log::ErrorKind::Full, u32::MAX);
+        subject.sync();
+        let mut subject = subject.restart(stop, DAY);
+        subject.log.disk().clear_faults();
+        subject.sync();
+        assert!(subject.log.disk().exists(FILE) && !subject.log.disk().exists(MARKER));
+        assert_eq!(subject.expiry_hour(), 7 * 24);
+    }
+}
+
+#[test]
+fn a_sync_without_a_descriptor_for_the_file_is_repeated() {
+    let mut subject = Subject::backfilled();
+    subject.fail_writes(log::ErrorKind::TooManyFiles, 1);
+    subject.sync();
+    assert!(subject.log.synced_offset() == Offset(0) && subject.log.has_sealed_unsynced());
+    subject.sync();
+    assert!(subject.log.synced_offset() == Offset(1) && subject.log.disk().exists(FILE));
 }
 
 #[test]
