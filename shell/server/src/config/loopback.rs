@@ -2,11 +2,12 @@
 //!
 //! Kafka and earlier releases listen on all interfaces by default, and their directories must keep their clients. So a node
 //! marks the directories that it creates, and only those, or empty ones, get the loopback default. Kafka and earlier
-//! releases ignore the marker.
+//! releases ignore the marker. An empty directory on the replacement of an unmarked disk stays open (`storage::mounts`).
 
 use super::sources::RawSetting;
 use super::{Config, Options};
 use crate::storage::disk::LocalDisk;
+use crate::storage::mounts;
 use broker::MetaProperties;
 use broker::config::Settings;
 use broker::log::Disk;
@@ -20,10 +21,15 @@ const ADDRESSES: [&str; 4] =
     ["listeners", "advertised.listeners", "controller.quorum.voters", "controller.quorum.bootstrap.servers"];
 
 /// Sets `listeners` unless an address is named, or the directories are used to all interfaces.
-pub(super) fn set_default(given: &mut Vec<RawSetting>, options: &Options, directories: &[PathBuf]) {
+pub(super) fn set_default(
+    given: &mut Vec<RawSetting>,
+    options: &Options,
+    directories: &[PathBuf],
+    state_dir: Option<&Path>,
+) {
     let is_named = |name: &str| given.iter().rfind(|it| it.name == name).is_some_and(|it| !it.value.trim().is_empty());
     let has_address = options.has_host || options.peer_listen.is_some() || ADDRESSES.into_iter().any(is_named);
-    if !has_address && is_new_or_marked(directories) {
+    if !has_address && is_new_or_marked(directories, state_dir) {
         given.insert(0, RawSetting::new("listeners", LISTENERS, "the default"));
     }
 }
@@ -33,9 +39,18 @@ pub(super) fn is_default(settings: &Settings, options: &Options) -> bool {
     options.listen.is_none() && matches!(settings.get(setting!("listeners")), [only] if *only == LISTENERS)
 }
 
-fn is_new_or_marked(directories: &[PathBuf]) -> bool {
+/// Whether the directories are used to all interfaces.
+pub(crate) fn is_open(config: &Config) -> bool {
+    !is_new_or_marked(&config.data_dirs, config.state_dir.as_deref())
+}
+
+fn is_new_or_marked(directories: &[PathBuf], state_dir: Option<&Path>) -> bool {
     let used = Vec::from_iter(directories.iter().filter(|path| is_used(path)));
-    used.is_empty() || used.iter().any(|path| path.join(MARKER).exists())
+    if used.is_empty() {
+        // On loopback, no former peer could reach a node with a replaced disk, and it would create a second cluster.
+        return !mounts::was_open(state_dir, directories);
+    }
+    used.iter().any(|path| path.join(MARKER).exists())
 }
 
 fn is_used(directory: &Path) -> bool {
@@ -45,7 +60,7 @@ fn is_used(directory: &Path) -> bool {
 /// Call it before the directories are formatted, so that no crash leaves them looking like those of an earlier release.
 /// It also marks a disk that was added to a marked node.
 pub(crate) fn mark(config: &Config, disks: &[LocalDisk]) -> Result<(), String> {
-    if is_new_or_marked(&config.data_dirs) { mark_created(config, disks) } else { Ok(()) }
+    if is_open(config) { Ok(()) } else { mark_created(config, disks) }
 }
 
 /// For directories that this release is known to have created.

@@ -347,7 +347,7 @@ fn settings(
     }
     // Other brokers find a node through ZooKeeper, and a container's published port does not arrive on loopback.
     if !has_zookeeper && !is_container(environment) {
-        loopback::set_default(&mut given, options, &directories);
+        loopback::set_default(&mut given, options, &directories, directories::state_dir(environment).as_deref());
     }
     for given in &mut given {
         match given.name.as_str() {

@@ -130,7 +130,7 @@ pub(super) fn prepare(config: &mut Config) -> Result<Prepared, String> {
     loopback::mark(config, &present)?;
     let booted = broker::boot_with_budget(start, storage, Arc::clone(&budget));
     let mut booted = booted.inspect_err(|_| loopback::unmark_unused(&present)).map_err(|error| error.to_string())?;
-    mounts::remember(config);
+    mounts::remember(config, loopback::is_open(config));
     close_directories(config, &present, bucket_dir.as_deref(), &booted.cluster_id);
     config.warn(exposure::warning(config, addresses.iter().copied().chain(peer)));
     booted.shards[0].set_configuration_warnings(config.warnings.clone());

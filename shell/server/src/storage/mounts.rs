@@ -3,7 +3,8 @@
 //!
 //! A mount point is expected if `/etc/fstab` lists it, or if a node has had its data there. Each start records that in
 //! `mounts/` of the state directory, in a file that is named after the mount point and lists the log directories. A deleted
-//! data directory and a replaced disk are no obstacle, because their file system is mounted.
+//! data directory and a replaced disk are no obstacle, because their file system is mounted. A line `open DIR` says
+//! that the directory did not have the loopback default, so that its replacement stays reachable for its former peers.
 //!
 //! Mounts are recognized by device numbers. The mount table would not do: systemd binds a service's writable directories onto
 //! themselves.
@@ -16,6 +17,7 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
 const FSTAB: &str = "/etc/fstab";
+const OPEN: &str = "open ";
 
 /// A file system that belongs at a path.
 #[derive(Debug, PartialEq, Eq)]
@@ -35,25 +37,35 @@ pub fn refuse_unmounted(config: &Config) -> Result<(), String> {
         return Ok(());
     }
     let mut expected = parse_fstab(&String::from_utf8_lossy(&fs::read(FSTAB).unwrap_or_default()));
-    expected.extend(recorded(config));
+    expected.extend(recorded(config.state_dir.as_deref()));
     config.data_dirs.iter().try_for_each(|directory| check(&resolve(directory), &expected))
 }
 
 /// Whether a node has had its data in one of these directories, on a file system of its own.
 pub fn has_held_data(config: &Config) -> bool {
-    let lists = Vec::from_iter(recorded(config).filter_map(|it| fs::read_to_string(it.evidence).ok()));
-    let is_listed =
-        |directory: PathBuf| lists.iter().flat_map(|list| list.lines()).any(|it| Path::new(it) == directory);
-    config.data_dirs.iter().map(|directory| resolve(directory)).any(is_listed)
+    is_listed(config.state_dir.as_deref(), &config.data_dirs, "")
+}
+
+/// Whether such a node listened on all interfaces by default.
+pub fn was_open(state_dir: Option<&Path>, directories: &[PathBuf]) -> bool {
+    is_listed(state_dir, directories, OPEN)
+}
+
+fn is_listed(state_dir: Option<&Path>, directories: &[PathBuf], prefix: &str) -> bool {
+    let lists = Vec::from_iter(recorded(state_dir).filter_map(|it| fs::read_to_string(it.evidence).ok()));
+    let lines = lists.iter().flat_map(|list| list.lines());
+    let listed = Vec::from_iter(lines.filter_map(|line| line.strip_prefix(prefix)).map(PathBuf::from));
+    directories.iter().any(|directory| listed.contains(&resolve(directory)))
 }
 
 /// Records the mount points of the log directories. A node also runs without that, as in a read-only container.
-pub fn remember(config: &Config) {
-    let Some(records) = records_dir(config) else { return };
+pub fn remember(config: &Config, is_open: bool) {
+    let Some(records) = config.state_dir.as_deref().map(records_dir) else { return };
     // A record on the same file system would be missing together with it.
     let own_device = records.ancestors().find_map(device);
     let directories = Vec::from_iter(config.data_dirs.iter().map(|directory| resolve(directory)));
-    let list = String::from_iter(directories.iter().map(|directory| format!("{}\n", directory.display())));
+    let lines = |prefix: &str| String::from_iter(directories.iter().map(|it| format!("{prefix}{}\n", it.display())));
+    let list = if is_open { [lines(""), lines(OPEN)].concat() } else { lines("") };
     for directory in &directories {
         let Some(found) = device(directory).filter(|found| Some(*found) != own_device) else { continue };
         let mount_point = directory.ancestors().take_while(|path| device(path) == Some(found)).last();
@@ -77,12 +89,12 @@ fn store(records: &Path, name: &str, list: &str) -> io::Result<()> {
     fs::File::open(records)?.sync_all()
 }
 
-fn records_dir(config: &Config) -> Option<PathBuf> {
-    Some(config.state_dir.as_ref()?.join("mounts"))
+fn records_dir(state_dir: &Path) -> PathBuf {
+    state_dir.join("mounts")
 }
 
-fn recorded(config: &Config) -> impl Iterator<Item = Expected> {
-    let files = records_dir(config).and_then(|records| records.read_dir().ok()).into_iter().flatten().flatten();
+fn recorded(state_dir: Option<&Path>) -> impl Iterator<Item = Expected> {
+    let files = state_dir.map(records_dir).and_then(|records| records.read_dir().ok()).into_iter().flatten().flatten();
     files.filter_map(|file| {
         let mount_point = file.file_name().to_str()?.replace("%2F", "/").replace("%25", "%").into();
         Some(Expected { mount_point, source: None, evidence: file.path() })

@@ -16,8 +16,10 @@ fn scratch() -> Scratch {
 /// `words` are settings, and variables in upper case. `DIR` stands for the directory.
 fn read(directory: &Scratch, words: &str) -> Config {
     let words = format!("log.dirs=DIR/one {words}").replace("DIR/", &format!("{}/", directory.display()));
-    let (variables, set): (Vec<_>, _) =
-        words.split_whitespace().map(str::to_owned).partition(|word| word.starts_with("VLTAVA_"));
+    let (variables, set): (Vec<_>, _) = words
+        .split_whitespace()
+        .map(str::to_owned)
+        .partition(|word| word.starts_with("VLTAVA_") || word.starts_with("XDG_"));
     let variables = variables.iter().filter_map(|word| word.split_once('='));
     let environment = Vec::from_iter(variables.map(|(name, value)| (name.to_owned(), value.to_owned())));
     Config::read(&Options { set, ..Options::default() }, &environment).expect("valid settings")
@@ -73,6 +75,19 @@ fn a_directory_keeps_the_default_that_it_was_created_with() {
     }
     run(&directory, "log.dirs=DIR/one,DIR/two,DIR/three listeners=PLAINTEXT://127.0.0.1:0");
     assert_eq!(address(&directory, "log.dirs=DIR/one,DIR/two,DIR/three"), ALL_INTERFACES);
+}
+
+#[test]
+fn a_replaced_disk_keeps_the_default_of_its_predecessor() {
+    let directory = scratch();
+    let records = directory.join("state/vltava/mounts");
+    std::fs::create_dir_all(&records).expect("the directory is writable");
+    let one = directory.canonicalize().expect("it exists").join("one").display().to_string();
+    for (record, expected) in [(format!("{one}\n"), LOOPBACK), (format!("{one}\nopen {one}\n"), ALL_INTERFACES)] {
+        std::fs::write(records.join("%2Fdisk"), record).expect("the directory is writable");
+        assert_eq!(address(&directory, "XDG_STATE_HOME=DIR/state"), expected);
+        assert_eq!(address(&directory, "XDG_STATE_HOME=DIR/state log.dirs=DIR/two"), LOOPBACK);
+    }
 }
 
 #[test]

@@ -130,6 +130,9 @@ const MOUNTS: &str = r#"
     mount -t tmpfs none disk; start
     umount disk; start; ls disk
     mount -t tmpfs none disk; start
+    rm disk/data/.vltava_loopback; start >/dev/null
+    umount disk; mount -t tmpfs none disk; start >/dev/null
+    ls -A disk/data | grep -c loopback; grep -c '^open ' state/vltava/mounts/*
     umount disk; rm state/vltava/mounts/*; start
     rm -r disk/data; start
     [ -e /etc/fstab ] || exit 0
@@ -156,11 +159,13 @@ fn a_single_node_does_not_start_over_on_an_unmounted_disk() {
         ["a node has had its data on one", "0"],
         // A replaced disk: the node checks that it was not part of a larger cluster.
         ["is ready", "1"],
+        // The replacement of an earlier release's disk gets no loopback marker, and is recorded as open.
+        ["0", "1"],
         ["is ready", "0"],
         ["is ready", "0"],
         ["/etc/fstab lists one", "0"],
     ];
-    let expected = expected[..5 + usize::from(fs::exists("/etc/fstab").unwrap())].as_flattened();
+    let expected = expected[..6 + usize::from(fs::exists("/etc/fstab").unwrap())].as_flattened();
     assert_eq!(output.lines().count(), expected.len(), "{output}");
     assert!(output.lines().zip(expected).all(|(line, expected)| line.contains(expected)), "{output}");
 }
