@@ -115,8 +115,15 @@ fn parse_fstab(text: &str) -> Vec<Expected> {
 
 fn check(directory: &Path, expected: &[Expected]) -> Result<(), String> {
     // A mount point that cannot be on the way is not touched: it may be a network file system that hangs.
-    let is_missing = |it: &&Expected| directory.starts_with(&it.mount_point) && !it.is_mounted();
-    let Some(Expected { mount_point, evidence, .. }) = expected.iter().find(is_missing) else { return Ok(()) };
+    let on_the_way = Vec::from_iter(expected.iter().filter(|it| directory.starts_with(&it.mount_point)));
+    let is_mounted =
+        |path: &Path| starts_file_system(path) || on_the_way.iter().any(|it| it.mount_point == path && it.is_bound());
+    // A deeper mount holds the directory, whatever is missing above it.
+    let is_missing =
+        |it: &&Expected| !directory.ancestors().take_while(|path| path.starts_with(&it.mount_point)).any(is_mounted);
+    let Some(Expected { mount_point, evidence, .. }) = on_the_way.iter().copied().find(is_missing) else {
+        return Ok(());
+    };
     let (reason, override_) = match evidence == Path::new(FSTAB) {
         true => (format!("{FSTAB} lists one"), format!("remove it from {FSTAB}")),
         false => ("a node has had its data on one".to_owned(), format!("delete {}", evidence.display())),
@@ -130,12 +137,14 @@ fn check(directory: &Path, expected: &[Expected]) -> Result<(), String> {
 }
 
 impl Expected {
-    fn is_mounted(&self) -> bool {
-        let Some(parent) = self.mount_point.parent() else { return true };
+    fn is_bound(&self) -> bool {
         let inode = |path: &Path| path.metadata().ok().map(|it| (it.dev(), it.ino()));
-        let Some(own) = inode(&self.mount_point) else { return false };
-        Some(own.0) != device(parent) || self.source.as_deref().and_then(inode) == Some(own)
+        self.source.as_deref().and_then(inode).is_some_and(|source| inode(&self.mount_point) == Some(source))
     }
+}
+
+fn starts_file_system(path: &Path) -> bool {
+    path.parent().is_none_or(|parent| device(path).is_some_and(|own| Some(own) != device(parent)))
 }
 
 fn device(path: &Path) -> Option<u64> {
@@ -165,6 +174,8 @@ mod tests {
         assert!(refuses("\t/dev/sdb\tBASE/my\\040disk/ xfs\r\n", "my disk"));
         assert!(refuses("BASE/tests BASE/src none bind", "src/data"));
         assert!(!refuses("BASE/src BASE/src none rw,bind", "src/data"));
+        assert!(!refuses("UUID=1 BASE/src ext4\nBASE/src/storage BASE/src/storage none bind", "src/storage/data"));
+        assert!(refuses("BASE/src BASE/src none bind\nUUID=1 BASE/src/storage ext4", "src/storage/data"));
         assert!(!refuses("UUID=1 BASE/src ext4", "src2/data"));
         assert!(!refuses(" #UUID=1 BASE/src ext4\n/dev/sda / ext4\n/swap none swap\n\nnonsense", "src/data"));
     }
