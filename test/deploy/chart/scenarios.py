@@ -64,6 +64,17 @@ def generated_secrets(release):
     release.verify("single")
 
 
+def leftover_secrets(release):
+    """The generated Secrets of a deleted cluster change neither a new installation with its own values, nor its upgrade."""
+    create_secrets()
+    api.put_secret("kafka-generated-tls", credentials.tls_secret("kafka"))
+    release.values |= SINGLE | {"auth": SECURED["auth"], "maintenanceWaitSeconds": 0}
+    for _ in range(2):
+        release.upgrade()
+        release.await_pods(1)
+        assert "kafka-generated" not in json.dumps(release.statefulset()["spec"])
+
+
 def open_installation(release):
     """An upgrade from a chart that generated nothing keeps the clients without credentials."""
     release.values |= SINGLE
@@ -441,6 +452,7 @@ def invalid_values(release):
 ALL = [
     invalid_values,
     generated_secrets,
+    leftover_secrets,
     open_installation,
     features,
     storage,

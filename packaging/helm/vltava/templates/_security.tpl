@@ -1,6 +1,7 @@
 {{/*
 Secures a new installation: names a generated Secret in tls.existingSecret and auth.existingSecret, where the values leave
 them empty, and lists it under `generated`. An installed cluster keeps what it has, which its generated Secrets show.
+Those outlive their cluster, so they count only beside its ConfigMap or volume claim, or if its StatefulSet uses them.
 */}}
 {{- define "vltava.secureByDefault" -}}
 {{- if not (hasKey .Values "generated") }}
@@ -14,6 +15,14 @@ them empty, and lists it under `generated`. An installed cluster keeps what it h
 {{- if lookup "v1" "Secret" $.Release.Namespace (print $name "-generated-" .) }}{{ $_ := set $generated . true }}{{ end }}
 {{- end }}
 {{- if $generated.ca }}{{ $_ := set $generated "tls" true }}{{ end }}
+{{- if $generated }}
+{{- $statefulSet := lookup "apps/v1" "StatefulSet" .Release.Namespace $name }}
+{{- $hasRemains := or $statefulSet (lookup "v1" "ConfigMap" .Release.Namespace $name) (lookup "v1" "PersistentVolumeClaim" .Release.Namespace (print "data-" $name "-0")) }}
+{{- range list "auth" "tls" }}
+{{- $isUnused := and $statefulSet (not (contains (print $name "-generated-" .) (toJson $statefulSet.spec))) }}
+{{- if or (not $hasRemains) $isUnused }}{{ $_ := unset $generated . }}{{ end }}
+{{- end }}
+{{- end }}
 {{- $authenticates := or $hasAuth (eq .Values.tls.clientAuth "required") }}
 {{- if not (or $authenticates $generated.auth (lookup "v1" "ConfigMap" .Release.Namespace $name) (lookup "apps/v1" "StatefulSet" .Release.Namespace $name)) }}
 {{- /* With a cluster, even an empty list has a kind. */}}
