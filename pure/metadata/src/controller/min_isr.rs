@@ -20,24 +20,26 @@ const CHOSEN: &str = "vltava.min.insync.replicas.chosen";
 
 /// Whether a broker setting must apply to the topics that have no minimum of their own, instead of an implied one.
 pub(super) fn is_explicit(image: &Image, settings: &Settings) -> bool {
-    if keeps_eligible(image) {
-        let is_static = settings.is_set_for_node(MINIMUM) && settings.overruled(MINIMUM).is_none();
-        return settings.get(setting!(MINIMUM)) != 1 || is_static || cluster_state::get(image, CHOSEN).is_some();
-    }
+    let is_static = settings.is_set_for_node(MINIMUM) && settings.overruled(MINIMUM).is_none();
     let overrides = |id: types::NodeId| image.overrides(&Resource::new(ResourceKind::Broker, id.to_string()));
-    // The settings of a controller-only node say nothing about what the brokers were configured with.
-    settings.has(setting!(MINIMUM))
-        || image.broker(settings.node_id()).is_none()
-        || image.brokers().any(|broker| overrides(broker.id).is_some_and(|set| set.contains_key(MINIMUM)))
+    // Without ELR, each broker may have a value of its own, of which a controller-only node's settings say nothing.
+    let may_differ = || {
+        image.broker(settings.node_id()).is_none()
+            || image.brokers().any(|broker| overrides(broker.id).is_some_and(|set| set.contains_key(MINIMUM)))
+    };
+    settings.get(setting!(MINIMUM)) != 1
+        || is_static
+        || cluster_state::get(image, CHOSEN).is_some()
+        || !keeps_eligible(image) && may_differ()
 }
 
-/// Whether the cluster-wide value is only the 1 that `unify` has stored. The cluster's defaults then seem not to have one.
+/// Whether a cluster-wide value is only the 1 that `unify` has stored. The cluster's defaults then seem not to have one.
 pub(crate) fn is_stored_by_default(image: &Image, settings: &Settings) -> bool {
-    keeps_eligible(image) && applies(image) && !is_explicit(image, settings)
+    applies(image) && !is_explicit(image, settings)
 }
 
 /// Completes a change of the cluster's defaults to `next`, and returns the record of whether an operator has now set 1. A 1 that
-/// the change leaves out stays, and is a default again.
+/// the change leaves out stays while ELR needs it, and is a default again.
 pub(super) fn settle(
     image: &Image,
     settings: &Settings,
@@ -47,8 +49,10 @@ pub(super) fn settle(
     let is_one = |set: &Overrides| set.get(MINIMUM).is_some_and(|value| value.trim().parse() == Ok(1));
     let was_one = image.overrides(&Resource::new(ResourceKind::Broker, "")).is_some_and(is_one);
     let was_chosen = cluster_state::get(image, CHOSEN).is_some();
-    if was_one && !next.contains_key(MINIMUM) && keeps_eligible(image) && applies(image) {
-        next.insert(MINIMUM.into(), "1".into());
+    if !next.contains_key(MINIMUM) {
+        if was_one && keeps_eligible(image) && applies(image) {
+            next.insert(MINIMUM.into(), "1".into());
+        }
         return was_chosen.then(|| cluster_state::record(CHOSEN, None));
     }
     let is_set = match change {

@@ -203,6 +203,15 @@ fn deleting_a_cluster_wide_minimum_of_one_restores_the_default() {
 }
 
 #[test]
+fn disabling_elr_keeps_the_implied_minimum() {
+    let mut scenario = with(3, &[]);
+    create(&mut scenario, "t", 1, -1);
+    assert_eq!(scenario.play("feature eligible.leader.replicas.version 0 3"), "ok");
+    join(&mut scenario, 4);
+    assert_eq!(state(&scenario, "t"), "3 replicas, minimum 2");
+}
+
+#[test]
 fn a_topics_own_minimum_wins_until_it_is_deleted() {
     let mut scenario = with(3, &[]);
     create(&mut scenario, "t", 1, 3);

@@ -45,7 +45,7 @@ fn a_bucket_that_several_users_share_keeps_the_inherited_umask() {
         let mut node = Node::new();
         node.run(&format!("mkdir -m {mode} bucket"));
         write_files(&mut node, umask);
-        let backup = node.run("find bucket -type f -path '*metadata*' ! -name '*#*' | head -n 1");
+        let backup = node.run("find bucket -type f -path '*metadata*' | head -n 1");
         assert_eq!(node.mode(backup.trim()), expected);
     }
 }
