@@ -68,8 +68,7 @@ fn settings() {
             vltava: altering broker `default`: Cannot update these configs dynamically: [log.retention.hours] (INVALID_REQUEST)
             exit 1
             $ config describe --broker default
-            NAME                 VALUE  FROM
-            min.insync.replicas  1      all brokers
+            broker default has no overrides; --all shows the defaults
             $ config alter --group readers consumer.session.timeout.ms=50000
             altered group readers
             $ config describe --group readers

@@ -36,11 +36,9 @@ fn the_manual_works_and_an_export_recreates_the_cluster() {
     expect![[r#"
         defaults:
           log.retention.ms: 14d
-          min.insync.replicas: 1
         topics:
           "010":
             partitions: 1
-            replication_factor: 1
           orders:
             partitions: 6
             replication_factor: 1
@@ -49,7 +47,6 @@ fn the_manual_works_and_an_export_recreates_the_cluster() {
               retention.ms: 30d
           orders.retry:
             partitions: 1
-            replication_factor: 1
         users:
           alice:
             password: {env: PASSWORD_ALICE}
@@ -125,8 +122,7 @@ fn the_manual_works_and_an_export_recreates_the_cluster() {
             $ vltava apply none.yaml --prune={defaults,topics,config,users,acls,quotas,schemas} --allow={delete:*,data-loss,exposure} | tail -1
             applied 14 changes to the cluster at BROKER
             $ vltava export
-            defaults:
-              min.insync.replicas: 1
+            defaults: {}
             topics:
               orders:
                 partitions: 6
@@ -198,7 +194,6 @@ fn a_refused_or_invalid_plan_changes_nothing() {
             topics:
               a:
                 partitions: 2
-                replication_factor: 1
                 config:
                   min.cleanable.dirty.ratio: "1.0"
             ...

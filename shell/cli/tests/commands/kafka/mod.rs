@@ -84,7 +84,6 @@ fn topics_and_settings() {
               max.message.bytes=2000 sensitive=false synonyms={DYNAMIC_TOPIC_CONFIG:max.message.bytes=2000, DEFAULT_CONFIG:message.max.bytes=1048588}
             $ kafka-configs --describe --broker-defaults
             Default configs for brokers in the cluster are:
-              min.insync.replicas=1 sensitive=false synonyms={DYNAMIC_DEFAULT_BROKER_CONFIG:min.insync.replicas=1}
             $ kafka-configs --alter --topic rivers
             vltava: kafka-configs: --alter requires --add-config or --add-config-file or --delete-config
             exit 2
