@@ -18,13 +18,15 @@ use super::cluster::{Cluster, Topic};
 use super::state::{Group, State};
 use super::{Coordinator, Decision, GroupType, Timer, Undo, records};
 use std::collections::{BTreeMap, BTreeSet};
+use types::limits::TOPIC_NAME_BYTES_MAX;
 use types::{Now, PartitionIndex, Text, Uuid};
 
 /// The delay after a failed append.
 const RETRY_MS: u64 = 1_000;
 /// A group's slot in the map, and a topic's slot in its vector with the name's allocation.
 const GROUP_BYTES: usize = 256;
-const TOPIC_BYTES: usize = 2 * size_of::<(Text, Baseline)>() + 64;
+const TOPIC_BYTES: usize = 2 * size_of::<(Text, Baseline)>() + SHORT_NAME_BYTES;
+const SHORT_NAME_BYTES: usize = 64;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Baseline {
@@ -70,8 +72,8 @@ impl Outdated {
 pub(super) struct Baselines {
     /// Sorted by topic. Most groups have one, for which a map would take several times the memory.
     by_group: BTreeMap<Text, Vec<(Text, Baseline)>>,
-    /// The memory of all `excluded` lists of a group that has any, so that its size is known without visiting its topics.
-    excluded_bytes: BTreeMap<Text, usize>,
+    /// The memory of the `excluded` lists and long names of a group that has any, so that its size is known without visiting its topics.
+    extra_bytes: BTreeMap<Text, usize>,
     outdated: Outdated,
     /// What waits for `Timer::Baselines`.
     postponed: Outdated,
@@ -109,16 +111,18 @@ impl Baselines {
     }
 
     pub fn memory_bytes(&self, group: &Text) -> usize {
-        let excluded_bytes = self.excluded_bytes.get(group).copied().unwrap_or(0);
-        self.by_group.get(group).map_or(0, |all| GROUP_BYTES + all.len() * TOPIC_BYTES + excluded_bytes)
+        let extra_bytes = self.extra_bytes.get(group).copied().unwrap_or(0);
+        self.by_group.get(group).map_or(0, |all| GROUP_BYTES + all.len() * TOPIC_BYTES + extra_bytes)
     }
 
     pub fn replay(&mut self, group: Text, topic: Text, baseline: Option<Baseline>) {
-        let bytes = |baseline: Option<&Baseline>| baseline.map_or(0, |it| size_of_val(it.excluded.as_slice()));
-        let others = self.excluded_bytes.remove(&group).unwrap_or(0) - bytes(self.stored(&group, &topic));
+        let name_bytes = topic.len().saturating_sub(SHORT_NAME_BYTES);
+        let bytes =
+            |baseline: Option<&Baseline>| baseline.map_or(0, |it| name_bytes + size_of_val(it.excluded.as_slice()));
+        let others = self.extra_bytes.remove(&group).unwrap_or(0) - bytes(self.stored(&group, &topic));
         let total = others + bytes(baseline.as_ref());
         if total > 0 {
-            self.excluded_bytes.insert(group.clone(), total);
+            self.extra_bytes.insert(group.clone(), total);
         }
         let all = self.by_group.entry(group.clone()).or_default();
         match (all.binary_search_by(|(name, _)| name.cmp(&topic)), baseline) {
@@ -221,7 +225,8 @@ impl Group {
 
     /// Whether the group will consume a topic of this name, which does not exist.
     fn awaits(&self, name: &Text, stored: Option<&Baseline>) -> bool {
-        self.has_subscriber(name) || self.is_between_members() && stored == Some(&Baseline::AWAITED)
+        name.len() <= TOPIC_NAME_BYTES_MAX
+            && (self.has_subscriber(name) || self.is_between_members() && stored == Some(&Baseline::AWAITED))
     }
 
     /// Members that have left without a commit may return to their topics.
