@@ -46,7 +46,7 @@ fn a_bucket_that_several_users_share_keeps_the_inherited_umask() {
         node.run(&format!("mkdir -m {mode} bucket"));
         write_files(&mut node, umask);
         let backup = node.run("find bucket -type f -path '*metadata*' | head -n 1");
-        assert_eq!(node.mode(backup.trim()), expected);
+        assert_eq!((node.mode(backup.trim()), segment_mode(&node) & 0o007), (expected, 0));
     }
 }
 

@@ -98,9 +98,9 @@ fn close_to_others(path: &Path, is_own: fn(&str) -> bool) {
 }
 
 /// The mode bits that a new file or directory may have, by its path in the log directory. Files with secrets thus get
-/// 0600, and their directories 0700.
+/// 0600, and their directories 0700. Other users get nothing, even where a shared bucket has relaxed the umask.
 pub fn allowed(path: &str) -> u32 {
-    if holds_secrets(path) { 0o700 } else { 0o777 }
+    if holds_secrets(path) { 0o700 } else { 0o770 }
 }
 
 pub fn holds_secrets(path: &str) -> bool {
