@@ -16,7 +16,7 @@ const LOOPBACK_HINT: &str = "only this machine can connect. To accept others, ru
 ///
 /// Without options, it starts a single-node cluster on port 9092 that only this machine can reach. It listens on all
 /// interfaces instead if --voters, --join, --peer-listen, advertised.listeners or zookeeper.connect names an address,
-/// in a container image, and on a data directory that Kafka or an earlier release created.
+/// in a container image, and on a data directory that Kafka or an earlier release created, also after its disk was replaced.
 ///
 /// Settings have Kafka's names. In increasing order of precedence, they come from --config, the environment
 /// (VLTAVA_LOG_RETENTION_MS sets log.retention.ms), the flags below, and --set. Only --join overrides --set.

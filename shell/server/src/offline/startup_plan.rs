@@ -10,6 +10,7 @@ use std::path::Path;
 
 /// One line per directory, step and warning, or why the node would refuse to start. The ids of new directories are examples.
 pub fn describe_startup(config: &Config) -> Result<Vec<String>, String> {
+    crate::storage::mounts::refuse_unmounted(config)?;
     let disks = config.data_dirs.iter().map(|path| open(path)).collect::<Result<Vec<_>, _>>()?;
     let start = start_parameters(config, disks, &config.join, Clock::start().now());
     let present: Vec<DynDisk> = start.disks.iter().flatten().cloned().collect();

@@ -18,6 +18,7 @@ use std::path::{Path, PathBuf};
 
 const FSTAB: &str = "/etc/fstab";
 const OPEN: &str = "open ";
+const OTHER_LINES_MAX: usize = 200;
 
 /// A file system that belongs at a path.
 #[derive(Debug, PartialEq, Eq)]
@@ -77,9 +78,11 @@ pub fn remember(config: &Config, is_open: bool) {
 }
 
 /// The machine's next start may follow a power loss, and is the one at which the disk may be missing.
-fn store(records: &Path, name: &str, list: &str) -> io::Result<()> {
+fn store(records: &Path, name: &str, own: &str) -> io::Result<()> {
     let path = records.join(name);
-    if fs::read_to_string(&path).is_ok_and(|stored| stored == list) {
+    let stored = fs::read_to_string(&path).unwrap_or_default();
+    let list = merge(&stored, own);
+    if list == stored {
         return Ok(());
     }
     fs::create_dir_all(records)?;
@@ -87,6 +90,13 @@ fn store(records: &Path, name: &str, list: &str) -> io::Result<()> {
     file.write_all(list.as_bytes())?;
     file.sync_all()?;
     fs::File::open(records)?.sync_all()
+}
+
+/// Replaces the lines of this node's directories, and keeps the latest of other nodes on the same file system.
+fn merge(stored: &str, own: &str) -> String {
+    let is_own = |line: &str| own.lines().any(|it| it == line.strip_prefix(OPEN).unwrap_or(line));
+    let others = stored.lines().filter(|line| !is_own(line)).take(OTHER_LINES_MAX);
+    own.lines().chain(others).map(|line| line.to_owned() + "\n").collect()
 }
 
 fn records_dir(state_dir: &Path) -> PathBuf {
@@ -162,6 +172,11 @@ fn resolve(path: &Path) -> PathBuf {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn nodes_on_one_file_system_keep_each_others_lines() {
+        assert_eq!(merge("/m/e\nopen /m/e\n/m/f\nopen /m/f\n", "/m/f\n"), "/m/f\n/m/e\nopen /m/e\n");
+    }
 
     #[test]
     fn only_a_missing_mount_above_the_directory_is_refused() {
