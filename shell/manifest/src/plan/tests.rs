@@ -168,6 +168,8 @@ fn slips_are_refused_in_a_cluster_without_topics() {
         let refusals = plan(actual, desired, words).refusals().concat();
         assert!(refusals.contains(reason), "{desired}: {refusals}");
     }
+    let refusals = plan("defaults: {}", "defaults: {min.insync.replicas: 1}", "").refusals().concat();
+    assert!(refusals.contains("--allow durability"), "{refusals}");
 }
 
 #[test]

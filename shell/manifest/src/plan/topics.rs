@@ -20,6 +20,8 @@ pub(super) fn defaults(plan: &mut Plan, inputs: Inputs<'_>) {
         change.detail(transition("value", values.map(|it| Some(settings::show(ResourceKind::Broker, name, it?)))));
         let Some(guard) = GUARDS.iter().find(|guard| *name == guard.default) else { continue };
         let affected = if guard.risk == Risk::Unprotect { Vec::new() } else { weakened_topics(inputs, guard, values) };
+        // Without a cluster default, topics with three replicas have a minimum of 2.
+        let values = [values[0].or((*name == MIN_ISR).then_some("2")), values[1]];
         // These also concern topics that do not exist yet, as in a new cluster.
         let outlasts_topics = guard.risk == Risk::Unprotect || guard.risk == Risk::Durability && values[0].is_some();
         if !affected.is_empty() {
