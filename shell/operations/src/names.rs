@@ -1,5 +1,6 @@
 //! Kafka's names for internal topics, quotas, SCRAM mechanisms and transaction states.
 
+pub use metadata::dead_letters::default_topic as default_dead_letter_topic;
 pub use metadata::default_replication::{STATUS as REPLICATION_STATUS, UNREPLICATED};
 pub use metadata::names::{CONSUMER_OFFSETS, SHARE_GROUP_STATE, TRANSACTION_STATE, is_internal};
 

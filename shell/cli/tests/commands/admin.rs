@@ -404,3 +404,14 @@ fn growing_or_deleting_an_unprotected_internal_topic_warns() {
         "#]],
     );
 }
+
+#[test]
+fn deleting_a_topic_names_its_dead_letters() {
+    let world = World::start();
+    world.run("topic create jobs __dlq.jobs");
+    for command in ["topic delete jobs --dry-run", "topic delete jobs"] {
+        let output = world.run(command);
+        assert!(output.contains("also deletes its dead letters in `__dlq.jobs`"), "{output}");
+    }
+    assert!(!world.run("topic list --internal").contains("jobs"));
+}

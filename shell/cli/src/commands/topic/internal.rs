@@ -49,6 +49,18 @@ pub async fn confirm_settings(
     Ok(())
 }
 
+/// A topic's default dead-letter topic is deleted with it. Only Vltava flags such a topic as internal.
+pub async fn warn_of_dead_letters(session: &Session, topic: &str) {
+    let Ok(source) = session.client.topic(topic).await else { return };
+    if let Some(name) = operations::names::default_dead_letter_topic(topic, source.id)
+        && session.client.topic(name.as_str()).await.is_ok_and(|letters| letters.is_internal)
+    {
+        session.warn(&format!(
+            "deleting topic `{topic}` also deletes its dead letters in `{name}`, unless that is protected"
+        ));
+    }
+}
+
 /// What an internal topic stores.
 pub fn state(topic: &str) -> &'static str {
     match topic {

@@ -242,6 +242,7 @@ impl Delete {
         let names = self.topics.iter().map(String::as_str).collect();
         internal::confirm_loss(session, names, "deleting it", self.mode.dry_run).await?;
         for name in &self.topics {
+            internal::warn_of_dead_letters(session, name).await;
             let done = match self.mode.dry_run {
                 true => session.client.topic(name.as_str()).await.map(drop),
                 false => session.client.delete_topic(name.as_str()).await,
