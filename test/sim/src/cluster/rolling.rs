@@ -18,7 +18,10 @@ impl Cluster {
     pub(super) fn upgrade_settings(&self) -> Option<(String, String)> {
         // Derived without a draw, so that the other settings of a seed stay the same.
         let mut rng = self.scenario.rng.clone();
-        let level = (3..LATEST - 1).find(|_| rng.one_in(2)).unwrap_or(LATEST - 1);
+        let level = match (3..LATEST - 1).find(|_| rng.one_in(2)) {
+            Some(level) if level > 3 || rng.one_in(2) => level,
+            Some(_) | None => LATEST - 1,
+        };
         self.has(Part::Upgrade).then(|| (LEVEL_MAX.to_owned(), level.to_string()))
     }
 
