@@ -8,6 +8,8 @@ use conform::kafka::Kafka;
 /// The settings of both brokers, other than their addresses.
 const SETTINGS: &[&str] = &[
     "num.partitions=1",
+    // Vltava lists a cluster-wide minimum, and refuses to remove it, only if it is set.
+    "min.insync.replicas=1",
     "offsets.topic.num.partitions=5",
     "offsets.topic.replication.factor=1",
     "transaction.state.log.num.partitions=5",

@@ -50,7 +50,7 @@ pub(super) fn settle(
     let was_one = image.overrides(&Resource::new(ResourceKind::Broker, "")).is_some_and(is_one);
     let was_chosen = cluster_state::get(image, CHOSEN).is_some();
     if !next.contains_key(MINIMUM) {
-        if was_one && keeps_eligible(image) && applies(image) {
+        if was_one && keeps_eligible(image) && applies(image) && !settings.is_set_for_node(MINIMUM) {
             next.insert(MINIMUM.into(), "1".into());
         }
         return was_chosen.then(|| cluster_state::record(CHOSEN, None));

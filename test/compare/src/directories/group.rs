@@ -49,11 +49,15 @@ impl Group {
 
     pub fn commit(&self, client: &mut Client, dice: &mut Dice, partition: &Partition) -> Result<()> {
         let (member_id, generation_id_or_member_epoch) = self.member.clone().unwrap_or((Text::default(), -1));
+        let (committed_offset, committed_leader_epoch) = (dice.range(0, 1000), dice.pick(&[-1, 0, 3]));
+        let metadata = dice.pick(&[None, Some(""), Some("checkpoint")]);
+        // No commit may look like the start of an added partition, which `differences.txt` excuses.
+        let metadata = if committed_leader_epoch < 0 { Some("checkpoint") } else { metadata };
         let partitions = vec![message!(OffsetCommitRequestPartition {
             partition_index: partition.index,
-            committed_offset: dice.range(0, 1000),
-            committed_leader_epoch: dice.pick(&[-1, 0, 3]),
-            committed_metadata: dice.pick(&[None, Some(""), Some("checkpoint")]).map(Text::from),
+            committed_offset,
+            committed_leader_epoch,
+            committed_metadata: metadata.map(Text::from),
         })];
         let topics = vec![message!(OffsetCommitRequestTopic { name: partition.topic.clone(), partitions })];
         let group_id = self.id.clone();
