@@ -110,7 +110,11 @@ pub fn restored_records(image: &Image, topic: &Topic, brokers: usize) -> Vec<Rec
         return Vec::new();
     }
     let minimum = image.implies_minimum(topic).then(|| minimum_record(&topic.name, false));
-    minimum.into_iter().chain([record(topic.id, Some(Replication::Growing { replicas: brokers }))]).collect()
+    let has_chosen_fewer = matches!(image.replication().get(topic.id), Some(Replication::Settled { .. }))
+        && topic.partitions.iter().all(|partition| partition.target_replicas().count() < REPLICAS);
+    // Growth would pass that factor. Without a state, health names the topic.
+    let state = (!has_chosen_fewer).then_some(Replication::Growing { replicas: brokers });
+    minimum.into_iter().chain([record(topic.id, state)]).collect()
 }
 
 /// Whether new topics get these defaults. Until then they get Kafka's, as they would from any other node that could be the controller.

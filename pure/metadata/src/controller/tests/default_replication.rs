@@ -144,6 +144,13 @@ fn a_topic_that_is_restored_onto_one_broker_grows_again() {
     image.apply_all(&records).expect("consistent");
     assert_eq!(Vec::from_iter(image.replication().growing_below(2)), [topic.id]);
     assert!(image.topic_overrides(&topic.name).is_empty());
+
+    create(&mut scenario, "pair", 1, 2);
+    let mut image = scenario.cluster.committed.clone();
+    let pair = image.topic_by_name("pair").expect("created").clone();
+    let records = restored_records(&image, &pair, 1);
+    image.apply_all(&records).expect("consistent");
+    assert_eq!(image.replication().get(pair.id), None, "it must not grow beyond its factor");
 }
 
 #[test]
