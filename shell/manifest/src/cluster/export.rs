@@ -50,7 +50,7 @@ impl Cluster {
             let growing = self.growing_topics(&Vec::from_iter(snapshot.topics.keys().cloned())).await?;
             for (name, state) in snapshot.topics.iter().filter(|(name, _)| !snapshot.is_internal(name)) {
                 let partitions = Some(state.partitions);
-                let replication_factor = Some(state.replication_factor).filter(|_| !growing.contains(name));
+                let replication_factor = (!growing.contains(name)).then_some(state.replication_factor);
                 manifest
                     .topics
                     .insert(name.clone(), Topic { partitions, replication_factor, config: state.overrides.clone() });

@@ -71,7 +71,8 @@ pub(crate) fn mark_created(config: &Config, disks: &[LocalDisk]) -> Result<(), S
         return Ok(());
     }
     let unmarked = disks.iter().filter(|disk| !disk.exists(MARKER));
-    match unmarked.filter_map(|disk| disk.write_small(MARKER, &[], true).err()).last() {
+    let mut errors = Vec::from_iter(unmarked.filter_map(|disk| disk.write_small(MARKER, &[], true).err()));
+    match errors.pop() {
         // The broker handles the failure of one disk among several.
         Some(error) if !disks.iter().any(|disk| disk.exists(MARKER)) => Err(error.message),
         Some(_) | None => Ok(()),

@@ -216,8 +216,11 @@ fn a_repair_corrects_an_epoch_that_a_copy_has_started_within_a_gap() {
 #[test]
 fn a_log_that_ends_within_a_gap_of_a_longer_one_does_not_win_an_election() {
     for (end, is_damaged) in [(3, false), (5, false), (7, true)] {
-        let settings =
-            [("log.cleaner.min.cleanable.ratio", "0.01"), ("log.flush.offset.checkpoint.interval.ms", "5000")];
+        let settings = [
+            ("min.insync.replicas", "1"),
+            ("log.cleaner.min.cleanable.ratio", "0.01"),
+            ("log.flush.offset.checkpoint.interval.ms", "5000"),
+        ];
         let (mut cluster, value) = (Cluster::empty(true, &settings), "v".repeat(VALUE_BYTES));
         let write = |cluster: &mut Cluster, keys: &[&str]| {
             let leader = cluster.leader();

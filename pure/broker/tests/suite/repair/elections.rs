@@ -106,7 +106,7 @@ fn a_complete_replica_does_not_wait_long_for_a_dead_one() {
 
 #[test]
 fn an_unclean_election_takes_the_best_log() {
-    let mut cluster = Cluster::start(true, &[]);
+    let mut cluster = Cluster::start(true, &[("min.insync.replicas", "1")]);
     cluster.stop_all(NODES);
     cluster.disk(1).remove_folder("t-0").expect("the disk works");
     cluster.start_all(&[1, 2]);
