@@ -2,8 +2,9 @@
 //!
 //! Timeouts are short and histories small, so that a seed is cheap.
 
-use super::{Cluster, Power, RECOVERY_MS};
-use crate::actors::groups::{GroupOperator, Member, MemberPlan};
+use super::{Cluster, Power, RECOVERY_MS, node};
+use crate::Kind;
+use crate::actors::groups::{GroupOperator, IdleGroup, Member, MemberPlan};
 use crate::actors::{NewTopic, Sender, Writer, create, options};
 use crate::groups::{
     DEAD_LETTERS, Disks, GroupType, LogMonitor, ShareHistory, SharePlan, SharedHistory, SourceLogs, TOPICS,
@@ -129,6 +130,12 @@ impl Cluster {
         self.add_members(world, plan, &plan.history);
         if !plan.history.borrow().shares.is_empty() {
             self.add_producers(world, plan, &plan.ledger);
+        }
+        if self.scenario.kind == Kind::Groups {
+            let nodes = Vec::from_iter((0..self.count()).map(node));
+            let topic = self.scenario.topics.iter().find(|topic| topic.name == TOPICS[0]).expect("it is set up");
+            let partitions = topic.partitions;
+            world.add_actor(Box::new(IdleGroup::new(self.client_options(), plan.history.clone(), nodes, partitions)));
         }
     }
 

@@ -3,10 +3,12 @@
 mod classic;
 mod connection;
 mod heartbeat;
+mod idle_group;
 mod member;
 mod operator;
 mod share_consumer;
 
+pub use idle_group::IdleGroup;
 pub use member::{Member, MemberPlan};
 pub use operator::GroupOperator;
 
