@@ -63,8 +63,13 @@ fn retention(cluster: &mut Cluster) -> Outcome {
     cluster.run(&format!("{old} | vltava produce events --from-json"))?;
     cluster.run("echo new | vltava produce events --partition 5")?;
     wait_values(cluster, "events", "new\nold\n")?;
+    // The retention of a day counts from the arrival.
     cluster.step("retention.ms=")?;
-    wait_values(cluster, "events", "new\n")
+    cluster.progress()?;
+    wait_values(cluster, "events", "new\nold\n")?;
+    cluster.run("vltava topic alter events --config retention.ms=1000")?;
+    wait_values(cluster, "events", "")?;
+    cluster.step("retention.ms=").map(drop)
 }
 
 fn compaction(cluster: &mut Cluster) -> Outcome {
