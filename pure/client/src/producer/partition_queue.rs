@@ -353,10 +353,6 @@ impl<T> PartitionQueue<T> {
     /// duplicated.
     pub fn clear_stamp(&mut self, serial: u64) {
         let Some(at) = self.queue.iter().position(|batch| batch.serial == serial) else { return };
-        types::mark!(
-            "batch-restamped-before-unknown-outcomes",
-            self.queue.iter().chain(&self.in_flight).any(|batch| batch.serial > serial && batch.stamp.is_some())
-        );
         let batch = Batch { stamp: None, ..self.queue.remove(at).expect("it exists") };
         self.wait(batch);
     }

@@ -178,7 +178,6 @@ impl Hole {
             return Some(self.offsets.end);
         }
         let is_part = offer.bytes < self.bytes.len() && !(is_first && is_last);
-        types::mark!("resized-part-of-a-hole", !self.is_at_end && is_part && offer.is_complete && offer.spoils_rest);
         let has_room = self.is_at_end || is_part && !offer.spoils_rest;
         (offer.is_complete && has_room && survey.compacted_to <= self.offsets.start).then_some(offer.offsets.end)
     }

@@ -190,7 +190,6 @@ impl Survey {
     #[must_use]
     pub fn stale_from(&self) -> Option<Offset> {
         let (_, start) = *self.epochs().last().filter(|_| self.may_be_stale)?;
-        types::mark!("stale-epoch-follows-a-gap", self.earlier_epochs_end.is_some_and(|end| end < start));
         Some(self.earlier_epochs_end.map_or(start, |end| end.min(start)))
     }
 
@@ -442,7 +441,6 @@ impl<D: Disk> Surveyor<'_, D> {
             return Some(order::unexpected_epoch(base_offset, leader_epoch));
         }
         if !self.audit.evidence.is_only_replica && self.is_epoch_outvoted(walk, &found.header, segment) {
-            types::mark!("later-batches-show-a-raised-epoch");
             return Some(order::unexpected_epoch(base_offset, leader_epoch));
         }
         let end = found.header.next_offset();

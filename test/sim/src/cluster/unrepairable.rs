@@ -186,7 +186,6 @@ fn is_compacted_differently(own: &[Batch], at: usize, other: &[Batch]) -> bool {
     };
     let is_resized = between.iter().any(is_resized) && !takes_any_size(own, at);
     let lacks_records = records.min(header.record_count.into()) < end.minus(start);
-    types::mark!("delete-horizon-prevents-repair", !lacks_records && is_resized);
     between.iter().all(|it| !overlaps(&it.header) || it.header.leader_epoch == header.leader_epoch)
         && (lacks_records || is_resized)
         && !between.iter().map(|it| &it.bytes).eq([bytes])

@@ -58,7 +58,6 @@ impl Repair {
     /// end in a copy of the leader, but the election of one may be waiting for this log.
     pub(super) fn is_excused(&self, awaits_election: bool) -> bool {
         let is_excused = awaits_election && self.has_changed_bytes && self.excused < EXCUSED_MAX;
-        types::mark!("repairs-continue-without-a-leader", is_excused && self.plan.attempts > 0);
         is_excused
     }
 

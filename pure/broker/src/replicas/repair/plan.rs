@@ -264,7 +264,6 @@ impl Plan {
         // After two failed repairs, copying the leader is safer. Without a leader, it tries a third and keeps the last attempt for a copy.
         let fills_max = if has_peers && state.leader.is_none() && !may_serve { ATTEMPTS_MAX - 1 } else { 2 };
         let is_whole = (survey.has_findings() || self.is_resurveyed) && is_filled && self.attempts < fills_max;
-        types::mark!("third-repair-without-a-leader", is_whole && self.attempts == 2);
         // Without a comparison, it would lead again without the records that a damaged tail may have held.
         let may_end = if has_peers {
             !survey.lacks_tail() || self.round.leader == Leader::Continues
