@@ -128,7 +128,7 @@ impl<D: Disk> Replica<D> {
             _ => Err(Rejected::new(ErrorCode::OFFSET_OUT_OF_RANGE, format!("expected offset {next} in epoch {epoch}"))),
         })?;
         leading.before_append(now.at, base_offset);
-        let appended = log.append_copied(now, records, arrivals);
+        let appended = log.append_as_is(now, records, arrivals);
         let (log_start_offset, end_offset) = (log.start_offset(), log.end_offset());
         self.track_disk_full(now.at, &appended);
         // A failure may leave the first batches.

@@ -244,13 +244,8 @@ impl<D: Disk> Replica<D> {
         self.required_sync = self.log().map_or(Offset::ZERO, Log::end_offset);
     }
 
-    /// Appends the fetched batches and returns the number of bytes appended.
-    pub fn append_fetched(&mut self, now: Now, fetched: &Fetched) -> Result<usize, Failure> {
-        self.append_replicated(now, fetched, &[])
-    }
-
-    /// As `append_fetched`, with the arrivals in the response.
-    pub fn append_replicated(&mut self, now: Now, fetched: &Fetched, arrivals: &[Arrival]) -> Result<usize, Failure> {
+    /// Appends the fetched batches, with the arrivals in their response, and returns the number of bytes appended.
+    pub fn append_fetched(&mut self, now: Now, fetched: &Fetched, arrivals: &[Arrival]) -> Result<usize, Failure> {
         let (log, _) = self.following(fetched.leader_epoch)?;
         if fetched.offset != log.end_offset() {
             let message = format!(

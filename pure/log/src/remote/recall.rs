@@ -29,7 +29,7 @@ impl<D: Disk> Recall<D> {
         self.prepare(now)?;
         let mut batches = vec![0; piece.length as usize];
         let read = piece.file.read_at(piece.position, &mut batches)?;
-        self.log.append_copied(now, &batches[..read], &self.arrivals)?;
+        self.log.append_as_is(now, &batches[..read], &self.arrivals)?;
         self.log.set_high_watermark(self.log.end);
         self.sync_sealed()
     }

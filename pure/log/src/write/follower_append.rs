@@ -16,12 +16,8 @@ struct Piece {
 impl<D: Disk> Log<D> {
     /// Appends complete batches unchanged, with one write per segment, and returns the number of bytes appended. A
     /// partial batch at the end is ignored. Offsets may have gaps, which compaction leaves, but must not decrease.
-    pub fn append_as_is(&mut self, now: Now, records: &[u8]) -> Result<usize, Error> {
-        self.append_copied(now, records, &[])
-    }
-
-    /// As `append_as_is`, with the steps that the source of the batches has for them.
-    pub fn append_copied(&mut self, now: Now, records: &[u8], arrivals: &[Arrival]) -> Result<usize, Error> {
+    /// `arrivals` are the steps that the source of the batches has for them.
+    pub fn append_as_is(&mut self, now: Now, records: &[u8], arrivals: &[Arrival]) -> Result<usize, Error> {
         let pieces = self.pieces(records)?;
         self.append_pieces(now, &pieces, records, arrivals)
     }

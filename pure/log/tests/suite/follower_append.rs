@@ -119,7 +119,7 @@ fn a_follower_derives_the_same_state_as_its_leader() {
             // A partial batch is left for the next fetch.
             let kept = bytes.len() - usize::try_from(rng.below(20)).unwrap();
             bytes.truncate(kept.max(first));
-            let appended = copy.append_as_is(now(70), &bytes).unwrap();
+            let appended = copy.append_as_is(now(70), &bytes, &[]).unwrap();
             assert!(appended >= first && appended <= bytes.len());
         }
         assert_eq!(all_bytes(&mut copy), all_bytes(&mut original), "seed {seed}");
@@ -140,10 +140,10 @@ fn fetched_batches_are_appended_in_one_write() {
     fill(&mut original, &mut Rng::new(5));
     let bytes = all_bytes(&mut original);
     let mut copy = create(&copied, 1 << 20);
-    copy.append_as_is(now(1), &bytes[..record::Header::parse(&bytes).unwrap().size_bytes()]).unwrap();
+    copy.append_as_is(now(1), &bytes[..record::Header::parse(&bytes).unwrap().size_bytes()], &[]).unwrap();
     let before = copied.counts();
     let rest = bytes_from(&mut original, copy.end_offset(), 1000);
-    copy.append_as_is(now(2), &rest).unwrap();
+    copy.append_as_is(now(2), &rest, &[]).unwrap();
     // The batches are one write; a new epoch is another, and so is an aborted transaction.
     let epochs = record::Batches::new(&rest).map(|batch| batch.unwrap().0.leader_epoch.0).max().unwrap();
     let markers = copy.aborted(Offset::ZERO, copy.end_offset()).unwrap().len();
@@ -159,18 +159,18 @@ fn overlapping_and_corrupt_batches_are_rejected() {
     let bytes = all_bytes(&mut original);
     let first = record::Header::parse(&bytes).unwrap().size_bytes();
     let mut copy = create(&MemoryDisk::new(2), 1 << 20);
-    assert_eq!(copy.append_as_is(now(1), &bytes[..first - 1]), Ok(0));
-    assert_eq!(copy.append_as_is(now(1), &bytes[..first]), Ok(first));
-    let again = copy.append_as_is(now(1), &bytes[..first]).unwrap_err().to_string();
+    assert_eq!(copy.append_as_is(now(1), &bytes[..first - 1], &[]), Ok(0));
+    assert_eq!(copy.append_as_is(now(1), &bytes[..first], &[]), Ok(first));
+    let again = copy.append_as_is(now(1), &bytes[..first], &[]).unwrap_err().to_string();
     assert!(again.contains("it is below the log end offset"), "{again}");
     let mut broken = bytes[first..].to_vec();
     let last = record::Header::parse(&broken).unwrap().size_bytes() - 1;
     broken[last] ^= 1;
-    let broken = copy.append_as_is(now(1), &broken).unwrap_err().to_string();
+    let broken = copy.append_as_is(now(1), &broken, &[]).unwrap_err().to_string();
     assert!(broken.contains("checksum"), "{broken}");
     // Gaps from compaction are accepted.
     let second = record::Header::parse(&bytes[first..]).unwrap().size_bytes();
-    assert!(copy.append_as_is(now(1), &bytes[first + second..]).is_ok());
+    assert!(copy.append_as_is(now(1), &bytes[first + second..], &[]).is_ok());
     assert_eq!(copy.end_offset(), original.end_offset());
 }
 
@@ -187,7 +187,7 @@ fn epoch_start_offsets_survive_compaction_of_their_first_batches() {
         let mut copy = create(disk, 1 << 20);
         for (at, (_, batch)) in batches.iter().enumerate() {
             if !(from..=first).contains(&at) {
-                copy.append_as_is(now(1), batch).unwrap();
+                copy.append_as_is(now(1), batch, &[]).unwrap();
             }
         }
         copy
@@ -237,7 +237,7 @@ fn end_offsets_of_fully_compacted_epochs_survive_a_power_loss() {
     for kept in [&bytes[7 * size..], &[&bytes[..size], &bytes[7 * size..]].concat()] {
         let disk = MemoryDisk::new(1);
         let mut log = create(&disk, 1 << 20);
-        log.append_as_is(now(1), kept).unwrap();
+        log.append_as_is(now(1), kept, &[]).unwrap();
         disk.write_small("t-0/leader-epoch-checkpoint", b"0\n3\n0 0\n1 2\n3 5\n", true).unwrap();
         assert!(log.start_sync().run().error().is_none());
         disk.lose_power();
@@ -274,11 +274,11 @@ fn the_epoch_of_a_failed_append_is_not_applied_to_fetched_records() {
     for trust in [Trust::Killed, Trust::PowerLost] {
         let disk = MemoryDisk::new(1);
         let mut log = create(&disk, 1 << 20);
-        log.append_as_is(now(1), &bytes[..size]).unwrap();
+        log.append_as_is(now(1), &bytes[..size], &[]).unwrap();
         let (operation, kind, path) = (Operation::Write, ErrorKind::Full, ".log".to_owned());
         disk.inject(Fault { operation, path, kind, after: 0, times: 1, torn_bytes: 0 });
         assert!(lead(&mut log, 5).is_err());
-        log.append_as_is(now(1), &bytes[size..]).unwrap();
+        log.append_as_is(now(1), &bytes[size..], &[]).unwrap();
         let recovered = reopen(disk, 1 << 20, trust);
         assert_eq!(recovered.epoch_end_offset(LeaderEpoch(4)), Some((LeaderEpoch(4), Offset(3))));
         assert_eq!(recovered.latest_epoch(), Some(LeaderEpoch(4)));
@@ -366,7 +366,7 @@ fn a_log_restarts_on_a_full_disk_and_resumes_when_space_is_freed() {
     leader.truncate_fully_and_start_at(now(1), Offset(45)).unwrap();
     fill(&mut leader, &mut Rng::new(1));
     let records = all_bytes(&mut leader);
-    let append = |log: &mut Log<MemoryDisk>| log.append_as_is(now(2), &records);
+    let append = |log: &mut Log<MemoryDisk>| log.append_as_is(now(2), &records, &[]);
     assert!(!append(&mut log).unwrap_err().is_fatal());
     disk.set_capacity_bytes(1 << 20);
     append(&mut log).unwrap();
@@ -385,9 +385,9 @@ fn the_first_append_of_a_follower_can_be_repeated_after_a_full_disk() {
         disk.set_capacity_bytes(records.len() as u64 + spare);
         let mut log = create(&disk, 1 << 20);
         log.set_follows(true);
-        assert!(!log.append_as_is(now(2), &records).is_err_and(|error| error.is_fatal()), "{spare}");
+        assert!(!log.append_as_is(now(2), &records, &[]).is_err_and(|error| error.is_fatal()), "{spare}");
         disk.set_capacity_bytes(1 << 20);
-        log.append_as_is(now(3), &bytes_from(&mut leader, log.end_offset(), u32::MAX)).unwrap();
+        log.append_as_is(now(3), &bytes_from(&mut leader, log.end_offset(), u32::MAX), &[]).unwrap();
         assert_eq!(all_bytes(&mut log), records);
     }
 }

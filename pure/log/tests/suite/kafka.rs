@@ -132,7 +132,7 @@ fn tick(log: &mut Log<MemoryDisk>) {
 
 fn replicate(leader: &mut Log<MemoryDisk>, follower: &mut Log<MemoryDisk>) {
     while let Some(bytes) = fetch(leader, follower.end_offset()) {
-        follower.append_as_is(NOW, &bytes).unwrap();
+        follower.append_as_is(NOW, &bytes, &[]).unwrap();
     }
 }
 
@@ -416,11 +416,11 @@ fn retention_bytes_of_zero_deletes_all_committed_records() {
 fn a_truncated_abort_leaves_the_transaction_index() {
     let directory = Directory::new(&[]);
     let mut log = directory.open(Trust::Stopped);
-    log.append_as_is(NOW, &batch(transactional(0))).unwrap();
+    log.append_as_is(NOW, &batch(transactional(0)), &[]).unwrap();
     log.stop().unwrap();
-    log.append_as_is(NOW, &marker(1, false)).unwrap();
+    log.append_as_is(NOW, &marker(1, false), &[]).unwrap();
     log.truncate_to(NOW, Offset(1)).unwrap();
-    log.append_as_is(NOW, &marker(1, true)).unwrap();
+    log.append_as_is(NOW, &marker(1, true), &[]).unwrap();
     assert_eq!(log.aborted(Offset(0), Offset(2)).unwrap(), []);
 }
 
@@ -428,10 +428,10 @@ fn a_truncated_abort_leaves_the_transaction_index() {
 fn producer_state_matches_kafkas() {
     let directory = Directory::new(&[]);
     let mut log = directory.open(Trust::Stopped);
-    log.append_as_is(NOW, &[batch(transactional(0)), batches(&[1])].concat()).unwrap();
+    log.append_as_is(NOW, &[batch(transactional(0)), batches(&[1])].concat(), &[]).unwrap();
     log.set_start_offset(Offset(1));
     assert_eq!(log.first_unstable_offset(), Some(Offset(1)), "never below the log start offset");
-    log.append_as_is(NOW, &marker(2, true)).unwrap();
+    log.append_as_is(NOW, &marker(2, true), &[]).unwrap();
     log.stop().unwrap();
     assert_eq!(directory.open(Trust::Stopped).producers().next().unwrap().1.last_timestamp, Timestamp(5000));
 }
@@ -443,7 +443,7 @@ fn indexes_stay_within_the_size_that_kafka_can_recover() {
         directory.config.segment_index_bytes = 48;
         let mut log = directory.open(Trust::Stopped);
         for offsets in Vec::from_iter(0..40).chunks(per_append) {
-            log.append_as_is(NOW, &batches(offsets)).unwrap();
+            log.append_as_is(NOW, &batches(offsets), &[]).unwrap();
         }
         log.stop().unwrap();
         let indexes = directory.disk.files().into_iter().filter(|(path, _)| path.ends_with(".timeindex"));
@@ -457,7 +457,7 @@ fn retention_frees_a_disk_that_is_too_full_for_an_index_entry() {
     directory.config.file_delete_delay_ms = 0;
     let mut log = directory.open(Trust::Stopped);
     for offset in 3..100 {
-        log.append_as_is(NOW, &batch(at(offset))).unwrap();
+        log.append_as_is(NOW, &batch(at(offset)), &[]).unwrap();
     }
     log.set_high_watermark(Offset(100));
     log.set_start_offset(Offset(2));

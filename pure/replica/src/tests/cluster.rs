@@ -260,7 +260,7 @@ impl Fixture {
             high_watermark: slice.high_watermark,
             log_start_offset: slice.log_start_offset,
         };
-        self.node(id).append_fetched(now, &fetched).unwrap();
+        self.node(id).append_fetched(now, &fetched, &[]).unwrap();
         self.show(id);
     }
 }
@@ -613,7 +613,7 @@ fn between(theirs: &[(i64, i32)], committed: i64, ours: &[(i64, i32)]) -> Fixtur
         for (base, epoch) in batches {
             let (records, high_watermark) = (&batch_at(*base, *epoch), Offset(high_watermark));
             let fetched = Fetched { leader_epoch, offset, records, high_watermark, log_start_offset: Offset::ZERO };
-            fixture.node(id).append_fetched(Now::default(), &fetched).unwrap();
+            fixture.node(id).append_fetched(Now::default(), &fetched, &[]).unwrap();
             offset = Offset(base + 1);
         }
     };
@@ -637,7 +637,7 @@ fn check_unsent_response(first: i64) {
     let copy = |replica: &mut Replica<MemoryDisk>, leader_epoch, base, epoch| {
         let (records, offset) = (&batch_at(base, epoch), replica.log().unwrap().end_offset());
         let fetched = Fetched { leader_epoch, offset, records, high_watermark: Offset(0), log_start_offset: Offset(0) };
-        replica.append_fetched(Now::default(), &fetched).unwrap();
+        replica.append_fetched(Now::default(), &fetched, &[]).unwrap();
     };
     fixture.node(1).become_follower(Following { leader: Some(NodeId(3)), leader_epoch, ..Following::default() });
     (first..3).for_each(|offset| copy(fixture.node(1), leader_epoch, offset, 3));

@@ -352,7 +352,7 @@ impl World {
                 let records = &bytes[..];
                 let offset = at.offset;
                 let fetched = Fetched { leader_epoch, offset, records, high_watermark, log_start_offset };
-                let _ = replica.append_fetched(now, &fetched);
+                let _ = replica.append_fetched(now, &fetched, &[]);
             }
             FetchResponse::Diverging(epoch, end_offset) => {
                 let _ = replica.diverged(now, &Divergence { leader_epoch, epoch, end_offset });
@@ -729,7 +729,7 @@ fn corrupt_fetched_bytes_never_take_a_follower_offline() {
             high_watermark: Offset::ZERO,
             log_start_offset: Offset::ZERO,
         };
-        let _ = replica.append_fetched(world.now(), &fetched);
+        let _ = replica.append_fetched(world.now(), &fetched, &[]);
         assert_eq!(replica.offline_reason(), None);
     }
 }

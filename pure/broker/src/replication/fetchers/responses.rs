@@ -122,7 +122,7 @@ impl Replication {
         }
         let high_watermark = Offset(data.high_watermark);
         let start_before = replica.log().map(log::Log::start_offset);
-        let appended = replica.append_replicated(
+        let appended = replica.append_fetched(
             now,
             &Fetched {
                 leader_epoch: requested.leader_epoch,
