@@ -57,8 +57,7 @@ impl Repair {
     /// Whether this repair, after which the log has failed to load, is excused from counting as a failed attempt. Failed attempts
     /// end in a copy of the leader, but the election of one may be waiting for this log.
     pub(super) fn is_excused(&self, awaits_election: bool) -> bool {
-        let is_excused = awaits_election && self.has_changed_bytes && self.excused < EXCUSED_MAX;
-        is_excused
+        awaits_election && self.has_changed_bytes && self.excused < EXCUSED_MAX
     }
 
     /// If a repair has emptied `log`, now or before it was damaged again, tells it which committed records it had.
