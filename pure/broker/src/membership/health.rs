@@ -105,6 +105,7 @@ impl Membership {
             };
             found.push(HealthIssue::note("leaderless", format!("{what}: {}. {remedy}", context.titles(&leaderless))));
         }
+        found.extend(distrusted_replicas(context, leaderless));
         found
     }
 
@@ -150,5 +151,26 @@ fn blocked_internal_topics(context: &Context) -> Option<HealthIssue> {
         let text =
             format!("{blocked}. Registered brokers: {brokers}. Start more brokers, or lower the replication factor");
         HealthIssue::note("internal_topics_blocked", text)
+    })
+}
+
+/// Names the leaderless partitions whose only replica is running, but is not known to have all committed records.
+fn distrusted_replicas(context: &Context, mut leaderless: Vec<TopicPartition>) -> Option<HealthIssue> {
+    let image = &context.image;
+    let is_distrusted = |partition: &metadata::Partition| match partition.replicas[..] {
+        [only] if !partition.counts_on(only) && partition.last_known_elr.is_empty() => {
+            image.broker(only).is_some_and(|broker| broker.is_alive() && image.has_directory(broker, partition))
+        }
+        _ => false,
+    };
+    leaderless.retain(|it| image.partition(*it).is_some_and(|partition| is_distrusted(partition)));
+    (!leaderless.is_empty()).then(|| {
+        let text = format!(
+            "partitions whose only replica may lack acknowledged records, as after a return to a snapshot or backup: {}. \
+             Put back the newer data directory if it still exists. Then run `vltava cluster elect-leaders TOPIC --unclean`, \
+             and reset the offsets of groups that are beyond the end",
+            context.titles(&leaderless)
+        );
+        HealthIssue::note("election_waiting", text)
     })
 }

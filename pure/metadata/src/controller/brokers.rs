@@ -192,7 +192,7 @@ fn restart_unfenced(image: &Image, settings: &Settings, broker: &Broker, last_st
 /// The logs of an older copy still take part in comparisons, but nothing vouches for them.
 pub(super) fn distrust(image: &Image, settings: &Settings, id: NodeId) -> Vec<Record> {
     let rules = Rules::new(image, settings).without(id);
-    let affects = |it: &Partition| rules.compares_logs(it) && (it.counts_on(id) || it.last_known_elr.contains(&id));
+    let affects = |it: &Partition| rules.may_distrust(it) && (it.counts_on(id) || it.last_known_elr.contains(&id));
     walk_broker(&rules, id, affects, |change| change.lost_history(id))
 }
 

@@ -93,6 +93,11 @@ impl<'a> Rules<'a> {
         self.has_comparisons && self.image.can_compare(partition)
     }
 
+    /// Whether the partition can do without an ISR and ELR: its logs are compared, or an operator decides on its only one.
+    pub fn may_distrust(&self, partition: &Partition) -> bool {
+        self.has_comparisons && (partition.replicas.len() == 1 || self.image.can_compare(partition))
+    }
+
     /// Treats `node` as fenced.
     pub fn without(self, node: NodeId) -> Rules<'a> {
         Rules { excluded: Some(node), ..self }
@@ -229,9 +234,10 @@ impl<'a> Change<'a> {
     }
 
     /// The replica is an older copy. Unlike one that has only lost its tail, it does not show which history was committed.
+    /// An only replica then needs an unclean election, because it would reuse offsets that groups have passed.
     pub fn lost_history(&mut self, node: NodeId) {
-        self.lost_end(node);
-        self.older_copy = Some(node);
+        self.leave_isr(node);
+        (self.damaged, self.older_copy) = (Some(node), Some(node));
     }
 
     /// The replica has lost its whole log. If no other has the records, the partition stays leaderless until an
@@ -270,7 +276,8 @@ impl<'a> Change<'a> {
         if !self.rules.keeps_eligible && self.after.isr.is_empty() {
             // Without ELR, the last ISR is kept to record which replicas have all committed records.
             self.after.isr.clone_from(&self.before.isr);
-            self.after.isr.retain(|member| !compares || self.damaged != Some(*member));
+            let distrusted = if compares { self.damaged } else { self.older_copy };
+            self.after.isr.retain(|member| distrusted != Some(*member));
         }
         if !compares || self.before.leader.is_some() {
             self.remove_fenced();

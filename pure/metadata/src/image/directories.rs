@@ -30,7 +30,8 @@ impl Image {
     }
 
     /// Whether the broker's replica of the partition, if it has one, is in an online directory.
-    pub(crate) fn has_directory(&self, broker: &Broker, partition: &Partition) -> bool {
+    #[must_use]
+    pub fn has_directory(&self, broker: &Broker, partition: &Partition) -> bool {
         partition.directory(broker.id).is_none_or(|directory| self.is_online(broker, directory))
     }
 }

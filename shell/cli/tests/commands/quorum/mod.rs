@@ -286,6 +286,27 @@ fn one_node_from_a_backup_catches_up_with_the_running_cluster() {
     cluster.ok(3, "topic describe lakes");
 }
 
+#[test]
+fn the_only_replicas_of_a_node_from_a_backup_wait_for_an_operator() {
+    let mut cluster = Cluster::filled();
+    cluster.ok(1, "topic create older --replica-assignment 3");
+    (1..=3).for_each(|node| cluster.kill(node));
+    assert!(Command::new("cp").args(["-a", "3", "backup"]).current_dir(&*cluster.root).status().unwrap().success());
+    cluster.start_all();
+    cluster.ok(1, "topic create newer --replica-assignment 3");
+    cluster.wipe(3);
+    fs::rename(cluster.root.join("backup"), cluster.root.join("3")).unwrap();
+    cluster.start(3, &cluster.voters());
+    let doctor = || {
+        let output = cluster.command("doctor").env("VLTAVA_BOOTSTRAP", cluster.address(1)).output().unwrap();
+        String::from_utf8(output.stdout).unwrap()
+    };
+    cluster.until(|| doctor().contains("only replica may lack acknowledged records"));
+    assert!(doctor().contains("older-0"), "{}", doctor());
+    cluster.until(|| cluster.run(1, "cluster elect-leaders older newer --unclean").is_ok());
+    cluster.until(|| cluster.run(3, "cluster describe").is_ok_and(|text| text.contains("all in sync")));
+}
+
 /// Responds to the first request of each connection as a Kafka 3.8 controller does to ApiVersions 0: it has Vote 0 and Fetch 16.
 fn imitate_kafka(address: &str) {
     let listener = TcpListener::bind(address).unwrap();
