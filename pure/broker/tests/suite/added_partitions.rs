@@ -232,3 +232,39 @@ fn a_topic_that_is_created_after_the_subscription_is_read_from_its_beginning() {
         assert_eq!(fixture.starts(), Ok(vec![0, 0]), "{protocol} {joins_first}");
     }
 }
+
+#[test]
+fn a_running_group_reads_a_new_topic_from_its_beginning_if_it_finds_it_soon() {
+    for (is_running, minutes, expected) in [(true, 6, 0), (true, 11, -1), (false, 0, -1)] {
+        let mut fixture = Fixture::new(1, &[1]);
+        let subscribe = |fixture: &mut Fixture, topic: &str| {
+            let mut join = consumer_groups::join("m");
+            join.subscribed_topic_names = Some(vec![topic.into()]);
+            assert_eq!(fixture.brokers.exchange(1, 1, &join).error_code, ErrorCode::NONE);
+        };
+        fixture.delete_topic();
+        if is_running {
+            subscribe(&mut fixture, "other");
+        }
+        fixture.brokers.sleep_ms(100);
+        create_topic(&mut fixture.brokers, "t", &[&[1], &[1]], &[]);
+        for _ in 0..2 * minutes {
+            fixture.brokers.sleep_ms(30_000);
+            subscribe(&mut fixture, "other");
+        }
+        subscribe(&mut fixture, "t");
+        assert_eq!(fixture.starts(), Ok(vec![expected; 2]), "{is_running} {minutes}");
+    }
+}
+
+#[test]
+fn a_topic_that_the_coordinators_pattern_matches_is_read_from_its_beginning() {
+    let mut fixture = Fixture::new(1, &[1]);
+    fixture.delete_topic().join("pattern");
+    create_topic(&mut fixture.brokers, "t", &[&[1], &[1]], &[]);
+    for _ in 0..3 {
+        fixture.brokers.sleep_ms(10_000);
+        fixture.join("pattern");
+    }
+    assert_eq!(fixture.starts(), Ok(vec![0, 0]));
+}

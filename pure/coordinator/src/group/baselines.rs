@@ -6,6 +6,8 @@
 //! partition until the group commits there.
 //!
 //! A topic that members subscribe to before it exists has a baseline of no partitions, so they read it from its beginning.
+//! The same holds for a new topic that a pattern matches. Most clients resolve patterns themselves, so the coordinator only
+//! sees that a running group subscribes to a topic soon after its creation, and takes that for a match.
 //!
 //! Adding a partition writes nothing here. It therefore does not matter whether the group has members at that moment,
 //! whether its coordinator is loaded, or which broker learns of the partition first.
@@ -14,12 +16,12 @@
 //! before its replies are sent. Their records are never part of a transaction. Kafka and older releases skip them, and
 //! loading deletes those that such a coordinator has left behind.
 
-use super::cluster::{Cluster, Topic};
+use super::cluster::{Cluster, NEW_TOPIC_MS, Topic};
 use super::state::{Group, State};
 use super::{Coordinator, Decision, GroupType, Timer, Undo, records};
 use std::collections::{BTreeMap, BTreeSet};
 use types::limits::TOPIC_NAME_BYTES_MAX;
-use types::{Now, PartitionIndex, Text, Uuid};
+use types::{Instant, Now, PartitionIndex, Text, Uuid};
 
 /// The delay after a failed append.
 const RETRY_MS: u64 = 1_000;
@@ -173,6 +175,7 @@ impl Coordinator {
         let outdated = std::mem::take(&mut self.baselines.outdated);
         let (cluster, mut changes) = (&*self.metadata.cluster, Vec::new());
         for (id, deleted) in &outdated.0 {
+            self.groups.get_mut(id).into_iter().for_each(|group| group.note_members(now.at));
             let group = self.groups.get(id).filter(|group| group.group_type() != GroupType::Share);
             let mut topics = group.map(Group::consumed_topics).unwrap_or_default();
             topics.extend(self.baselines.of(id).iter().map(|(topic, _)| topic));
@@ -180,6 +183,9 @@ impl Coordinator {
                 let stored = self.baselines.stored(id, name);
                 let deleted = deleted.get(name).map_or(&[][..], Vec::as_slice);
                 let wanted = group.and_then(|group| match cluster.topic(name) {
+                    Some(topic) if stored.is_none() && group.has_found(cluster, &topic, now.at) => {
+                        Some(Baseline { topic: topic.id, ..Baseline::AWAITED })
+                    }
                     Some(topic) => group.baseline(&topic, stored, deleted),
                     None => group.awaits(name, stored).then_some(Baseline::AWAITED),
                 });
@@ -199,6 +205,18 @@ impl Coordinator {
 }
 
 impl Group {
+    /// Call it when members may have joined or left.
+    pub(super) fn note_members(&mut self, now: Instant) {
+        self.running_since = (!self.is_empty()).then(|| self.running_since.unwrap_or(now));
+    }
+
+    /// Whether it subscribes to a new topic, which was created while it had members.
+    fn has_found(&self, cluster: &dyn Cluster, topic: &Topic, now: Instant) -> bool {
+        let times = self.running_since.zip(cluster.created_at(topic.id));
+        times.is_some_and(|(since, created)| since < created && now.ms_since(created) < NEW_TOPIC_MS)
+            && self.has_subscriber(&topic.name)
+    }
+
     fn consumed_topics(&self) -> BTreeSet<&Text> {
         let mut topics = BTreeSet::from_iter(self.offsets.keys().chain(self.subscribed.iter().flatten()));
         topics.extend(self.pending_offsets.partitions().map(|(topic, _)| topic));

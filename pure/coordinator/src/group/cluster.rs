@@ -4,10 +4,13 @@ use super::{consumer, share, streams};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use twox_hash::XxHash3_64;
-use types::{PartitionIndex, Text, Uuid};
+use types::{Instant, PartitionIndex, Text, Uuid};
 
 /// The version of the topic hash, which is its first input byte.
 const TOPIC_HASH_MAGIC: u8 = 0;
+
+/// How long a consumer may take to find a new topic that its pattern matches: twice the default `metadata.max.age.ms`.
+pub const NEW_TOPIC_MS: u64 = 10 * 60 * 1000;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Topic {
@@ -27,6 +30,11 @@ pub trait Cluster: Send + Sync {
 
     /// The racks of the partition's replicas, one for each replica that has a rack.
     fn racks(&self, topic: Uuid, partition: PartitionIndex) -> Vec<Text>;
+
+    /// When this broker saw the topic's creation, which it may forget after [`NEW_TOPIC_MS`].
+    fn created_at(&self, _topic: Uuid) -> Option<Instant> {
+        None
+    }
 
     /// Whether committed offsets in this topic never expire.
     fn retains_offsets(&self, _topic: &str) -> bool {

@@ -189,7 +189,10 @@ impl Coordinator {
         }
         let changed = memory::changed_by(&command);
         let decision = self.run(now, |groups, step| decide::decide(groups, step, token, command));
-        changed.iter().for_each(|id| self.account(id));
+        if let Some(id) = &changed {
+            self.account(id);
+            self.groups.get_mut(id).into_iter().for_each(|group| group.note_members(now.at));
+        }
         decision
     }
 

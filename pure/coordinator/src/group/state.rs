@@ -135,6 +135,8 @@ pub(super) struct Group {
     /// Offsets of open transactions.
     pub pending_offsets: PendingOffsets,
     pub footprint: Footprint,
+    /// Since when it has had members on this coordinator, without a break.
+    pub running_since: Option<Instant>,
 }
 
 impl Group {
@@ -386,7 +388,8 @@ impl Group {
     pub fn replace_membership(&mut self, other: Group) {
         let (offsets, pending_offsets) = (std::mem::take(&mut self.offsets), std::mem::take(&mut self.pending_offsets));
         let footprint = std::mem::take(&mut self.footprint);
-        *self = Group { offsets, pending_offsets, footprint, modern: self.modern.take(), ..other };
+        let (modern, running_since) = (self.modern.take(), self.running_since);
+        *self = Group { offsets, pending_offsets, footprint, modern, running_since, ..other };
     }
 
     /// Whether it has classic state, as opposed to only offsets.

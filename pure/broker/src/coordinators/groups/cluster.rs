@@ -5,12 +5,16 @@ use coordinator::group::{consumer, share, streams};
 use metadata::config::{GroupConfig, Settings};
 use metadata::{Delta, Image, MetadataVersion, TopicChange};
 use std::sync::Arc;
-use types::{PartitionIndex, Text, TopicPartition, Uuid};
+use types::{Instant, PartitionIndex, Text, TopicPartition, Uuid};
+
+/// When this broker learned of each topic that was created while it had coordinators. It is cleared once all are old.
+pub(super) type NewTopics = imbl::OrdMap<Uuid, Instant>;
 
 pub(super) struct Snapshot {
     pub image: Arc<Image>,
     pub settings: Arc<Settings>,
     pub has_zookeeper: bool,
+    pub new_topics: NewTopics,
 }
 
 impl Snapshot {
@@ -37,6 +41,10 @@ impl Cluster for Snapshot {
     fn racks(&self, topic: Uuid, partition: PartitionIndex) -> Vec<Text> {
         let replicas = self.image.partition(TopicPartition { topic, partition }).into_iter().flat_map(|p| &p.replicas);
         replicas.filter_map(|replica| self.image.broker(*replica)?.rack.clone()).collect()
+    }
+
+    fn created_at(&self, topic: Uuid) -> Option<Instant> {
+        self.new_topics.get(&topic).copied()
     }
 
     /// The consumers of a mirror run elsewhere, and may return only some time after its promotion.

@@ -9,15 +9,15 @@ use crate::coordinators::host::{Host, HostedCoordinator, partition_of, place};
 use crate::interface::metrics::{GroupMetrics, HealthIssue};
 use crate::interface::operation::{Outcome, ReplyTo, ShardOp};
 use crate::replicas::Replicas;
-use cluster::Snapshot;
-use coordinator::group::cluster::{Cluster, ClusterChange};
+use cluster::{NewTopics, Snapshot};
+use coordinator::group::cluster::{Cluster, ClusterChange, NEW_TOPIC_MS};
 use coordinator::group::command::{Command, OffsetCommit, Reply};
 use coordinator::group::{Coordinator, DeletedTopic, Expired, GroupView};
 use coordinator::machine::Producer;
 use log::Admission;
 use metadata::config::Settings;
 use metadata::names::CONSUMER_OFFSETS;
-use metadata::{Delta, Image};
+use metadata::{Delta, Image, TopicChange};
 use std::sync::Arc;
 use std::task::Poll::{self, Ready};
 use types::{ErrorCode, PartitionIndex, ProducerId, Rng, TopicPartition};
@@ -32,6 +32,7 @@ pub(crate) struct Groups {
     pub unknown_starts: UnknownStarts,
     /// A copy of the broker's settings that snapshots share.
     settings: Option<Arc<Settings>>,
+    new_topics: NewTopics,
 }
 
 impl HostedCoordinator for Coordinator {
@@ -124,6 +125,9 @@ impl Groups {
 
     pub(crate) fn review_memory(&mut self, context: &mut Context, replicas: &mut Replicas) {
         self.unknown_starts.expire(context.now.at);
+        if self.new_topics.values().all(|at| context.now.at.ms_since(*at) >= NEW_TOPIC_MS) {
+            self.new_topics.clear();
+        }
         self.expire_overdue(context, replicas);
     }
 
@@ -137,6 +141,13 @@ impl Groups {
 
     pub(crate) fn image_changed(&mut self, context: &Context, last: &Image, delta: &Delta) {
         if self.host.machines().next().is_some() {
+            for (id, change) in &delta.topics {
+                match change {
+                    TopicChange::Created => drop(self.new_topics.insert(*id, context.now.at)),
+                    TopicChange::Deleted(_) => drop(self.new_topics.remove(id)),
+                    TopicChange::Changed(_) => {}
+                }
+            }
             self.update_cluster(context, &cluster::change(last, &context.image, delta));
         }
     }
@@ -148,7 +159,8 @@ impl Groups {
 
     fn snapshot(&mut self, context: &Context) -> Arc<dyn Cluster> {
         let settings = self.settings.get_or_insert_with(|| Arc::new(context.settings.values.clone())).clone();
-        Arc::new(Snapshot { image: context.image.clone(), settings, has_zookeeper: context.node.has_zookeeper })
+        let (image, new_topics) = (context.image.clone(), self.new_topics.clone());
+        Arc::new(Snapshot { image, settings, has_zookeeper: context.node.has_zookeeper, new_topics })
     }
 
     pub(crate) fn metrics(&self) -> Vec<GroupMetrics> {
