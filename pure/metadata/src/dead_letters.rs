@@ -3,7 +3,8 @@
 //! Each source topic has one, which all its groups share: `__dlq.TOPIC`, or `__dlq-TOPIC_ID` if that name would be too long.
 //! A letter is a copy of its record, so the topic is authorized as its source is (see `Authorizer::decide`). That follows
 //! from the name alone, so it holds for a topic that somebody else has created, and after ACLs have changed. Clients see
-//! the topic as internal, which keeps it out of pattern subscriptions, mirrors and manifests.
+//! the topic as internal, which keeps it out of pattern subscriptions, mirrors and manifests. Those that ignore that flag
+//! find it only by its name.
 
 use crate::config::{Settings, TopicConfig};
 use crate::controller::NewTopic;

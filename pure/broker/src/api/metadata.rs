@@ -11,11 +11,15 @@ use crate::api::endpoints::Reachable;
 use crate::requests::forwarding::awaits_first_broker;
 use ::metadata::acl::{Operation, ResourceType};
 use ::metadata::controller::Reply;
+use ::metadata::dead_letters;
 use ::metadata::names::{is_flagged_internal, validate_topic};
 use std::collections::BTreeSet;
 use types::{ErrorCode, NodeId, Text, TopicId};
 use wire::metadata_response::{MetadataResponseBroker, MetadataResponsePartition, MetadataResponseTopic};
 use wire::{MetadataRequest, MetadataResponse};
+
+/// The clients whose pattern subscriptions leave out internal topics, by the software name of their ApiVersions request.
+const SKIPPING_INTERNAL_TOPICS: [&str; 2] = ["apache-kafka-java", "vltava"];
 
 pub(crate) fn start(shard: &mut Shard, request: Request, body: MetadataRequest) -> Step {
     let ids = body.topics.iter().flatten().map(|topic| topic.topic_id).filter(|id| !id.is_zero());
@@ -82,8 +86,12 @@ fn respond(shard: &mut Shard, request: &Request, body: &MetadataRequest, failed:
         caller: Caller::of(shard, request),
     };
     if all {
+        // Other clients match patterns against the whole list, so `^.*jobs` would get failed jobs again from `__dlq.jobs`.
+        let peer = shard.connections.peer(request.slot.connection);
+        let lists_dead_letters = peer.is_some_and(|peer| SKIPPING_INTERNAL_TOPICS.contains(&&*peer.software_name));
         let is_seen = |topic: &&std::sync::Arc<::metadata::Topic>| {
-            view.caller.sees(shard, Operation::Describe, ResourceType::Topic, &topic.name)
+            (lists_dead_letters || !dead_letters::is_default_topic(&topic.name))
+                && view.caller.sees(shard, Operation::Describe, ResourceType::Topic, &topic.name)
         };
         topics.extend(shard.context.image.topics().filter(is_seen).map(|topic| describe(shard, topic, &view)));
     } else {
