@@ -4,12 +4,16 @@
 
 use super::authorization::Caller;
 use super::request_limits::refuse_repeats;
-use super::{Request, Shard, Step, error_fields, loggers};
+use super::share_group_heartbeat::{group_op, reply_of};
+use super::{Outcome, Request, Shard, ShardOp, Step, error_fields, loggers};
+use crate::coordinators::Groups;
 use ::metadata::Refused;
-use ::metadata::acl::Operation;
+use ::metadata::acl::{Operation, ResourceType};
 use ::metadata::config::{ConfigEntry, Resource, ResourceKind, Source, definitions, describe};
+use coordinator::group::share::{Command, Reply};
+use std::collections::BTreeSet;
 use types::limits::DESCRIBED_CONFIGS_MAX;
-use types::{ErrorCode, Text};
+use types::{ErrorCode, Text, group_by};
 use wire::describe_configs_request::DescribeConfigsResource;
 use wire::describe_configs_response::{DescribeConfigsResourceResult, DescribeConfigsResult, DescribeConfigsSynonym};
 use wire::legacy_describe_configs_response::{LegacyConfig, LegacyResult};
@@ -25,12 +29,50 @@ pub(crate) fn start(shard: &mut Shard, request: Request, body: DescribeConfigsRe
     if let Some(refused) = refuse_repeats(&request, resources) {
         return refused;
     }
-    let mut results = Vec::with_capacity(body.resources.len());
     let caller = Caller::of(shard, &request);
+    let (local, shard_ops) = ask_coordinators(shard, &caller, &body);
+    if shard_ops.is_empty() {
+        return respond(shard, &request, &body, &BTreeSet::new());
+    }
+    Step::all(shard_ops, move |shard, outcomes| {
+        let mut older = BTreeSet::new();
+        for (index, outcome) in outcomes.into_iter().enumerate() {
+            if let Outcome::GroupDefaults(groups) = outcome {
+                older.extend(groups);
+            } else if matches!(reply_of(outcome), Ok(Reply::Described(group)) if !group.has_safe_defaults) {
+                older.insert(local[index].clone());
+            }
+        }
+        respond(shard, &request, &body, &older)
+    })
+}
+
+/// A share group from Kafka or an earlier release keeps Kafka's defaults, which only its coordinator knows.
+/// Returns the groups that this broker coordinates, and the operations, which begin with one for each of those.
+fn ask_coordinators(shard: &Shard, caller: &Caller, body: &DescribeConfigsRequest) -> (Vec<Text>, Vec<ShardOp>) {
+    let context = &shard.context;
+    let groups = body.resources.iter().filter(|it| it.resource_type == ResourceKind::Group.code());
+    let with_coordinator = |group: &Text| {
+        caller.sees(shard, Operation::DescribeConfigs, ResourceType::Group, group).then_some(())?;
+        Some((context.image.partition(Groups::partition(context, group)?)?.leader?, group.clone()))
+    };
+    let groups = groups.filter(|_| context.image.has_safe_queues()).map(|it| &it.resource_name);
+    let mut by_coordinator = group_by(groups.filter_map(with_coordinator));
+    let local = by_coordinator.remove(&context.node.id).unwrap_or_default();
+    let describe = |group: &Text| group_op(shard, group, Ok(Command::Describe { group: group.clone() }));
+    let remote = by_coordinator.into_iter().map(|(coordinator, groups)| ShardOp::GroupDefaults { coordinator, groups });
+    let shard_ops = local.iter().map(describe).chain(remote).collect();
+    (local, shard_ops)
+}
+
+/// `older` are the groups with Kafka's defaults.
+fn respond(shard: &mut Shard, request: &Request, body: &DescribeConfigsRequest, older: &BTreeSet<Text>) -> Step {
+    let mut results = Vec::with_capacity(body.resources.len());
+    let caller = Caller::of(shard, request);
     for resource in &body.resources {
         let (resource_type, resource_name) = (resource.resource_type, resource.resource_name.clone());
         let mut result = DescribeConfigsResult { resource_type, resource_name, ..Default::default() };
-        match configs(shard, &caller, resource) {
+        match configs(shard, &caller, resource, older) {
             Ok(configs) => result.configs = configs,
             Err(refused) => (result.error_code, result.error_message) = error_fields(Err(refused)),
         }
@@ -73,6 +115,7 @@ fn configs(
     shard: &Shard,
     caller: &Caller,
     requested: &DescribeConfigsResource,
+    older: &BTreeSet<Text>,
 ) -> Result<Vec<DescribeConfigsResourceResult>, Refused> {
     let unknown =
         || Refused::new(ErrorCode::INVALID_REQUEST, format!("resource type {} is unknown", requested.resource_type));
@@ -82,9 +125,12 @@ fn configs(
     allowed.map_err(|code| Refused::new(code, code.to_string()))?;
     // An empty list of names means all configs, like null.
     let keys = requested.configuration_keys.as_deref().filter(|keys| !keys.is_empty());
-    let entries = describe(&resource, &shard.context.image, &shard.context.settings.values, keys)?;
+    let mut entries = describe(&resource, &shard.context.image, &shard.context.settings.values, keys)?;
     if kind == ResourceKind::BrokerLogger {
         return Ok(loggers::describe(&shard.context.node.loggers, keys));
+    }
+    if kind == ResourceKind::Group && older.contains(&resource.name) {
+        entries.iter_mut().for_each(ConfigEntry::use_kafkas_group_default);
     }
     Ok(entries.into_iter().map(config).collect())
 }

@@ -4,6 +4,7 @@ use super::authorization::Caller;
 use super::request_limits::refuse_repeats;
 use super::share_group_heartbeat::{authorize, error_of, group_op, reply_of};
 use super::{Request, Shard, Step};
+use crate::interface::rpc::KAFKA_DEFAULTS_TAG;
 use ::metadata::acl::{Operation, ResourceType};
 use coordinator::group::share::{self, Command, Described, Reply, by_topic};
 use types::{ErrorCode, Text};
@@ -15,14 +16,19 @@ pub(crate) fn start(shard: &mut Shard, request: Request, body: ShareGroupDescrib
         return refused;
     }
     let caller = Caller::of(shard, &request);
+    let asks_for_defaults = body.unknown_tagged_fields.get(KAFKA_DEFAULTS_TAG).is_some();
     let op = |group: &Text| {
-        let allowed = authorize(shard, &caller, Operation::Describe, group);
+        let allowed = match asks_for_defaults {
+            true => caller.may_on_cluster(shard, Operation::ClusterAction).map_err(Into::into),
+            false => authorize(shard, &caller, Operation::Describe, group),
+        };
         group_op(shard, group, allowed.map(|()| Command::Describe { group: group.clone() }))
     };
     Step::all(body.group_ids.iter().map(op).collect(), move |shard, outcomes| {
         let mut groups = Vec::with_capacity(outcomes.len());
         for (group_id, outcome) in body.group_ids.into_iter().zip(outcomes) {
             let mut group = match reply_of(outcome) {
+                Ok(Reply::Described(described)) if asks_for_defaults => defaults(&described),
                 Ok(Reply::Described(described)) => visible(shard, &caller, described_group(shard, described)),
                 other => failed(error_of(other)),
             };
@@ -38,6 +44,14 @@ pub(crate) fn start(shard: &mut Shard, request: Request, body: ShareGroupDescrib
 
 fn failed((error_code, error_message): (ErrorCode, Option<Text>)) -> DescribedGroup {
     DescribedGroup { error_code, error_message, ..Default::default() }
+}
+
+fn defaults(described: &Described) -> DescribedGroup {
+    let mut group = DescribedGroup::default();
+    if !described.has_safe_defaults {
+        group.unknown_tagged_fields.push(KAFKA_DEFAULTS_TAG, bytes::Bytes::new());
+    }
+    group
 }
 
 fn visible(shard: &Shard, caller: &Caller, group: DescribedGroup) -> DescribedGroup {

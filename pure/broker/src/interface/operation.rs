@@ -79,6 +79,11 @@ pub enum ShardOp {
         leader: types::NodeId,
         partitions: Vec<TopicPartition>,
     },
+    /// Which of the groups that another node coordinates are share groups with Kafka's defaults.
+    GroupDefaults {
+        coordinator: types::NodeId,
+        groups: Vec<Text>,
+    },
     /// For the coordinator of this partition of `__transaction_state`.
     Transaction {
         partition: PartitionIndex,
@@ -394,6 +399,8 @@ pub enum Outcome<D: Disk = DynDisk> {
     Listed(ListedOffset),
     /// Omits the partitions that failed.
     LogStarts(Vec<(TopicPartition, Offset)>),
+    /// The groups with Kafka's defaults.
+    GroupDefaults(Vec<Text>),
     SegmentOffsets(Vec<Offset>),
     EpochEnd {
         epoch: LeaderEpoch,
@@ -470,6 +477,7 @@ impl Outcome {
             | Outcome::Changed
             | Outcome::Listed(_)
             | Outcome::LogStarts(_)
+            | Outcome::GroupDefaults(_)
             | Outcome::SegmentOffsets(_)
             | Outcome::EpochEnd { .. }
             | Outcome::Deleted { .. }

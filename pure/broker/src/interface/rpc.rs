@@ -70,6 +70,8 @@ pub(crate) const ATTEMPT_TAG: u32 = 10_006;
 pub(crate) const LEADER_EPOCHS_TAG: u32 = 10_007;
 /// The tagged field of a DeleteShareGroupState partition with the group's epoch. Apache Kafka and older releases ignore it.
 pub(crate) const GROUP_EPOCH_TAG: u32 = 10_008;
+/// In a ShareGroupDescribe request, a broker asks only which groups have Kafka's defaults. The response marks those.
+pub(crate) const KAFKA_DEFAULTS_TAG: u32 = 10_009;
 /// The empty tagged field of ListOffsets with which a broker asks a leader to upload its records first. Older releases ignore it.
 pub(crate) const UPLOAD_TAG: u32 = 10_010;
 /// The tagged field of ApiVersions that the response repeats. Apache Kafka and older releases ignore it.
@@ -138,6 +140,8 @@ pub(crate) enum RpcChannel {
     Release,
     /// The log start offsets of added partitions, which consumers wait for.
     LogStarts,
+    /// The defaults of share groups, which DescribeConfigs waits for.
+    GroupDefaults,
 }
 
 /// Why an RPC has no response.

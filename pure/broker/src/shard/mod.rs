@@ -9,6 +9,7 @@ mod conditions;
 mod events;
 mod fetch_sessions;
 mod forwarding;
+mod group_defaults;
 mod health;
 mod image;
 mod internal_requests;
@@ -491,7 +492,10 @@ impl Shard {
             | ShardOp::Checkpoint { shard }
             | ShardOp::Uploads { shard, .. }
             | ShardOp::PollSession { shard, .. } => *shard,
-            ShardOp::AwaitChange { .. } | ShardOp::LogStarts { .. } | ShardOp::Refused { .. } => self.context.me,
+            ShardOp::AwaitChange { .. }
+            | ShardOp::LogStarts { .. }
+            | ShardOp::GroupDefaults { .. }
+            | ShardOp::Refused { .. } => self.context.me,
         }
     }
 
@@ -516,6 +520,7 @@ impl Shard {
                 groups.perform(&mut self.context, &mut self.replicas, partition, *command, verified, to)
             }
             ShardOp::LogStarts { leader, partitions } => self.request_log_starts(leader, &partitions, to),
+            ShardOp::GroupDefaults { coordinator, groups } => self.request_group_defaults(coordinator, groups, to),
             ShardOp::Transaction { partition, command } => {
                 self.coordinators.transactions.perform(&mut self.context, &mut self.replicas, partition, *command, to)
             }

@@ -130,7 +130,20 @@ fn topic_entry(settings: &Settings, set: &Overrides, definition: &Definition, im
     ConfigEntry { value, ..dynamic_entry(set, definition, Source::DynamicTopic, fallbacks) }
 }
 
-/// The defaults are those of a new group. Only its coordinators know whether a share group is older.
+impl ConfigEntry {
+    /// Turns the entry of a new group into that of a share group from Kafka or an earlier release.
+    pub fn use_kafkas_group_default(&mut self) {
+        let Some(default) = super::group::kafkas_default(&self.name).map(Text::from_static) else { return };
+        for synonym in self.synonyms.iter_mut().filter(|it| it.source == Source::Default) {
+            synonym.value = Some(default.clone());
+        }
+        if self.source == Source::Default {
+            self.value = Some(default);
+        }
+    }
+}
+
+/// The defaults are those of a new group. Only its coordinator knows whether a share group is older.
 fn group_entry(image: &Image, settings: &Settings, set: &Overrides, definition: &Definition) -> ConfigEntry {
     let broker =
         definitions(ResourceKind::Broker).find(|broker| broker.name.strip_prefix("group.") == Some(definition.name));

@@ -144,8 +144,12 @@ impl ShareDelivery {
 
 /// The default of a group config, for a group with or without the safe defaults.
 pub(super) fn default_of(name: &str, has_safe_defaults: bool) -> Option<&'static str> {
-    let of_kafka = KAFKA_DEFAULTS.iter().find(|(known, _)| !has_safe_defaults && *known == name);
-    of_kafka.map(|(_, value)| *value).or_else(|| find(ResourceKind::Group, name)?.default())
+    kafkas_default(name).filter(|_| !has_safe_defaults).or_else(|| find(ResourceKind::Group, name)?.default())
+}
+
+/// Kafka's default of a group config, if it differs from Vltava's.
+pub(super) fn kafkas_default(name: &str) -> Option<&'static str> {
+    KAFKA_DEFAULTS.iter().find(|(known, _)| *known == name).map(|(_, value)| *value)
 }
 
 struct Values<'a> {

@@ -5,6 +5,7 @@ use crate::brokers::Brokers;
 use crate::share_groups::Client;
 use broker::ShareCounters;
 use metadata::config::ResourceKind::{Broker, Group, Topic};
+use metadata::upgrade::{FEATURE, LEVEL_MAX};
 use types::ErrorCode;
 
 const LETTERS: &str = "__dlq.t";
@@ -49,8 +50,50 @@ fn a_failing_job_backs_off_and_is_set_aside() {
     assert_eq!((values(&mut queue), queue.stored()), (vec![Some("0".into())], (1, 0)));
     assert_eq!(logged(&queue, "gave up 1 record(s) of t-0 at offsets 0 to 0: 0 rejected, 1 out of deliveries"), 1);
     assert_eq!((count(&mut queue, |it| it.exhausted), count(&mut queue, |it| it.discarded)), (1, 0));
-    let topics = queue.exchange(1, 12, &message!(MetadataRequest { topics: None })).topics;
-    assert!(topics.iter().any(|topic| topic.name.as_deref() == Some(LETTERS) && topic.is_internal));
+    for (software, is_listed) in [("apache-kafka-java", true), ("vltava", true), ("librdkafka", false)] {
+        let connection = queue.connect_to_shard(1, 1);
+        let (client_software_name, client_software_version) = (software.into(), "1".into());
+        queue.send(connection, 3, &message!(ApiVersionsRequest { client_software_name, client_software_version }));
+        queue.take::<wire::ApiVersionsRequest>(connection, 3);
+        let named = vec![message!(metadata_request::MetadataRequestTopic { name: Some(LETTERS.into()) })];
+        for (topics, is_expected) in [(None, is_listed), (Some(named), true)] {
+            queue.send(connection, 12, &message!(MetadataRequest { topics }));
+            let topics = queue.take::<wire::MetadataRequest>(connection, 12).topics;
+            let is_found = topics.iter().any(|topic| topic.name.as_deref() == Some(LETTERS) && topic.is_internal);
+            assert_eq!(is_found, is_expected, "{software}");
+        }
+    }
+}
+
+#[test]
+fn every_broker_describes_the_defaults_that_a_group_has() {
+    for (level, expected) in [("6", "latest"), ("7", "earliest")] {
+        let mut brokers = Brokers::start_with(3, 1, 2, &[ONE_PARTITION], &[1, 2, 3].map(|id| (id, LEVEL_MAX, level)));
+        new_queue(&mut brokers, &[1]);
+        brokers.own.clear();
+        for node in 1..=3 {
+            brokers.restart(node, &[0]);
+            brokers.sleep_ms(15_000);
+        }
+        let feature_updates =
+            vec![message!(update_features_request::FeatureUpdateKey { feature: FEATURE.into(), max_version_level: 7 })];
+        let finalized = brokers.exchange(1, 2, &message!(UpdateFeaturesRequest { feature_updates }));
+        assert_eq!(finalized.error_code, ErrorCode::NONE, "{finalized:?}");
+        brokers.sleep_ms(1000);
+        let resource = |name: &str| {
+            message!(describe_configs_request::DescribeConfigsResource {
+                resource_type: Group.code(),
+                resource_name: name.into(),
+                configuration_keys: Some(vec!["share.auto.offset.reset".into()])
+            })
+        };
+        let request = message!(DescribeConfigsRequest { resources: vec![resource("future"), resource("g")] });
+        for node in 1..=3 {
+            let results = brokers.exchange(node, 4, &request).results;
+            let values = Vec::from_iter(results.iter().map(|it| it.configs[0].value.as_deref()));
+            assert_eq!(values, [Some("earliest"), Some(expected)], "level {level}, node {node}");
+        }
+    }
 }
 
 #[test]

@@ -76,6 +76,8 @@ pub struct Described {
     pub assignment_epoch: i32,
     pub assignor: &'static str,
     pub members: BTreeMap<Text, Member>,
+    /// It was created with Vltava's defaults, not with Kafka's.
+    pub has_safe_defaults: bool,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

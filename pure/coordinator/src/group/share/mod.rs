@@ -85,6 +85,7 @@ fn describe(groups: &Groups, id: &Text) -> Result<Reply, Failure> {
         assignment_epoch: group.assignment_epoch,
         assignor: assignor::NAME,
         members: group.members.clone(),
+        has_safe_defaults: group.has_safe_defaults,
     }))
 }
 
