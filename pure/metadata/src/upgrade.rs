@@ -12,7 +12,8 @@
 //!
 //! # Beside Kafka nodes
 //!
-//! A cluster with Kafka and Vltava nodes is at level 3 or higher, and keeps the feature levels that Kafka left.
+//! A cluster with Kafka and Vltava nodes is at level 3 or higher, and keeps the feature levels that Kafka left. Once its
+//! last Kafka node has gone, the controller finalizes it without being asked, because it has no release to roll back to.
 //!
 //! - A feature level must be supported by every broker and voter, because a node stops at one that it does not support.
 //! - A Vltava controller does not raise `kraft.version` while a voter runs Kafka, whose upgrade of a static quorum
@@ -36,7 +37,7 @@ use crate::controller::{Command, SUPPORTED_FEATURES};
 use crate::names::{SHARE_GROUP_STATE, TRANSACTION_STATE};
 use crate::snapshot::METADATA_VERSION;
 use crate::{Broker, GroupProtocol, Image, MetadataVersion, Record, Refused, cluster_state, condition, remote_storage};
-use types::{ErrorCode, Text};
+use types::{ErrorCode, NodeId, Text};
 
 /// The feature under which levels are registered, described and finalized.
 pub const FEATURE: &str = "vltava.version";
@@ -58,6 +59,9 @@ const LIVE_MIGRATION: i16 = 3;
 ///
 /// Without it, such a cluster would look like one whose brokers were upgraded from an older release before its controllers.
 pub const KAFKA_CONTROLLER_MARKER: (&str, i16, i16) = ("vltava.kafka.controller", 0, 1);
+
+/// The key in `cluster_state` that marks a stored level as that of a live migration.
+const MIGRATING: &str = "vltava.migrating";
 
 pub(crate) const TRANSACTION_VERSION: &str = "transaction.version";
 /// The `metadata.version` of a new cluster (4.3-IV0). The first release used no other, and the second none higher.
@@ -168,6 +172,24 @@ impl Image {
         stored_level(self).or_else(|| level_beside_kafka(self)).unwrap_or_else(released)
     }
 
+    /// Whether the cluster has its level only because Kafka ran it, and not for a rollback to an earlier release.
+    pub(crate) fn is_migrating(&self) -> bool {
+        match stored_level(self) {
+            Some(level) => level == LIVE_MIGRATION && cluster_state::get(self, MIGRATING).is_some(),
+            None => level_beside_kafka(self) == Some(LIVE_MIGRATION),
+        }
+    }
+
+    /// The highest level that all nodes support, or `None` if a node runs Kafka, is down or has not registered.
+    /// `own` is the id and the level of this node.
+    #[must_use]
+    pub fn common_level(&self, voters: &[NodeId], own: (NodeId, i16)) -> Option<i16> {
+        let brokers = self.brokers().map(|it| (it.is_vltava() && it.is_alive()).then(|| it.supported_level()));
+        let controllers = voters.iter().filter(|id| **id != own.0 && self.broker(**id).is_none());
+        let controllers = controllers.map(|id| Some(self.controller(*id)?.feature_range(FEATURE)?.1));
+        brokers.chain(controllers).try_fold(own.1, |lowest, level| Some(lowest.min(level?)))
+    }
+
     /// Whether a Vltava broker has ever registered. Until then, the finalized level binds no node.
     #[must_use]
     pub fn has_run_vltava(&self) -> bool {
@@ -181,6 +203,10 @@ pub(crate) fn stored_level(image: &Image) -> Option<i16> {
 
 pub(crate) fn level_record(level: i16) -> Record {
     cluster_state::record(FEATURE, Some(level))
+}
+
+pub(crate) fn migrating_record(is_migrating: bool) -> Record {
+    cluster_state::record(MIGRATING, is_migrating.then_some(1))
 }
 
 /// The level that a record finalizes, if any.

@@ -5,6 +5,7 @@ use crate::interface::metrics::{BrokerState, ClusterMetrics, HealthIssue};
 use crate::membership::Membership;
 use crate::membership::metadata_store::MetadataStore;
 use metadata::names::{CONSUMER_OFFSETS, SHARE_GROUP_STATE, TRANSACTION_STATE};
+use metadata::upgrade;
 use types::{PartitionIndex, TopicPartition};
 
 /// Each internal topic, its users, and the setting for its replication factor.
@@ -16,6 +17,9 @@ const INTERNAL_TOPICS: [(&str, &str, metadata::config::Setting<i64>); 3] = [
 
 /// A handover or an election is no health issue for this long.
 const ELECTION_MS: u64 = 1_000;
+/// How long an upgrade may stay open for a rollback without a warning, and how long at a level that lacks protections.
+const ROLLBACK_MS: u64 = 7 * 24 * 60 * 60 * 1000;
+const UNPROTECTED_MS: u64 = 10 * 60 * 1000;
 
 impl Membership {
     pub fn cluster_metrics(&mut self, context: &Context) -> ClusterMetrics {
@@ -49,6 +53,7 @@ impl Membership {
     pub fn health_issues(&mut self, context: &Context) -> Vec<HealthIssue> {
         let mut found = self.zookeeper_issues(context);
         found.extend(super::staleness::health_issue(context));
+        found.extend(self.unfinalized_upgrade(context));
         let may_be_election = self.had_controller_at.is_some_and(|at| context.now.at.ms_since(at) < ELECTION_MS);
         types::mark!("health-during-election", self.active_controller.is_none() && may_be_election);
         let unreached = self
@@ -107,6 +112,30 @@ impl Membership {
         }
         found.extend(distrusted_replicas(context, leaderless));
         found
+    }
+
+    fn unfinalized_upgrade(&mut self, context: &Context) -> Option<HealthIssue> {
+        let (image, now) = (&context.image, context.now.at);
+        let voters = Vec::from_iter(self.quorum().into_iter().flat_map(|it| it.voters().iter()).map(|it| it.id));
+        let (level, own) = (image.finalized_level(), (context.node.id, upgrade::local_level(&context.given)));
+        let common = image.common_level(&voters, own).filter(|_| image.has_run_vltava());
+        // A node that restarts does not start the time again.
+        if common.is_some_and(|common| common <= level) {
+            self.finalizable_since = None;
+        }
+        let common = common.filter(|common| *common > level)?;
+        let (wait_ms, lacking) = match image.require(upgrade::CONDITIONS) {
+            Ok(()) => (ROLLBACK_MS, "the new release's features and defaults are off"),
+            Err(_) => (UNPROTECTED_MS, "protections against failing disks and brokers are off"),
+        };
+        (now.ms_since(*self.finalizable_since.get_or_insert(now)) >= wait_ms).then(|| {
+            let text = format!(
+                "the cluster is at {} {level} although every node supports {common}, so {lacking}. Once you need no \
+                 rollback to the earlier release, run `vltava cluster upgrade --finalize`",
+                upgrade::FEATURE
+            );
+            HealthIssue::note("unfinalized_upgrade", text)
+        })
     }
 
     /// The health checks of a cluster whose metadata is in ZooKeeper, or may return there.

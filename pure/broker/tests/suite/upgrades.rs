@@ -104,6 +104,21 @@ fn a_node_below_the_finalized_level_does_not_start() {
     Brokers::single(disk, 1, &[("vltava.version.max", "2")]);
 }
 
+#[test]
+fn health_warns_of_an_upgrade_that_leaves_protections_off() {
+    for (level, is_overdue) in [("3", true), ("6", false)] {
+        let disk = Brokers::single(MemoryDisk::new(1), 2, &[("vltava.version.max", level)]).shut_down();
+        let mut world = Brokers::single(disk, 2, &[]);
+        let warns = |world: &mut Brokers| world.health_issues(1).iter().any(|it| it.kind == "unfinalized_upgrade");
+        assert!(!warns(&mut world));
+        world.sleep_ms(11 * 60_000);
+        assert_eq!(warns(&mut world), is_overdue, "level {level}");
+        let connection = world.connect(1);
+        assert_eq!(set_feature(&mut world, connection, "vltava.version", metadata::upgrade::LATEST), ErrorCode::NONE);
+        assert!(!warns(&mut world));
+    }
+}
+
 const LEVEL_4: (&str, &str) = ("vltava.version.max", "4");
 const SECOND_IS_OLD: &str = "Node 2 at localhost:9002 runs Vltava 0.4 or older";
 

@@ -116,6 +116,8 @@ pub enum Command {
     MoveReplicas(crate::balancer::Orders),
     /// Appends a `NoOpRecord` if there are Kafka nodes, which measure their metadata lag by the age of the last record.
     AdvanceIdleLog,
+    /// Finalizes a live migration whose last Kafka node has gone.
+    EndMigration,
     UpdateFeatures {
         updates: Vec<FeatureUpdate>,
         validate_only: bool,

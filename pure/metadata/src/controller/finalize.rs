@@ -1,13 +1,15 @@
-//! Decides the cluster's finalized upgrade level: for a new cluster, for one that stored none, and on request.
+//! Decides the cluster's finalized upgrade level: for a new cluster, for one that stored none, at the end of a live
+//! migration, and on request.
 
 use crate::api_error::refuse;
 use crate::config::Settings;
 use crate::snapshot::{METADATA_VERSION, feature_record};
 use crate::upgrade::{
     BALANCER, FEATURE, FIRST_RELEASE, GROUP_PROTOCOLS, TRANSACTION_VERSION, level_record, local_level,
+    migrating_record, stored_level,
 };
 use crate::{Broker, GroupProtocol, Image, Record, Refused};
-use types::Text;
+use types::{NodeId, Text};
 
 /// The level of a cluster whose first Vltava broker registers: it is new or was Kafka's, so there is no release to roll back to.
 /// It is the lower of that broker's level and this controller's.
@@ -19,6 +21,13 @@ pub(super) fn initial_level(image: &Image, settings: &Settings, first: &Broker) 
 /// Stores an inferred level when a decision removes the evidence for it, such as the last ACL or the last old registration.
 pub(super) fn preserve(before: i16, had_vltava: bool, after: &Image) -> Option<Record> {
     (had_vltava && after.finalized_level() < before).then(|| level_record(before))
+}
+
+/// Finalizes a live migration once every node runs Vltava. Until then, replicas are neither repaired nor healed.
+pub(super) fn end_migration(image: &Image, settings: &Settings, voters: &[NodeId]) -> Vec<Record> {
+    let own = (settings.node_id(), local_level(settings));
+    let level = image.is_migrating().then(|| image.common_level(voters, own)).flatten();
+    level.and_then(|level| finalize(image, settings, level).ok()).unwrap_or_default()
 }
 
 /// A cluster that is upgraded or migrated does not begin to move replicas until the operator says so.
@@ -58,6 +67,9 @@ pub(super) fn finalize(image: &Image, settings: &Settings, level: i16) -> Result
         );
     }
     let mut records = vec![level_record(level)];
+    if image.is_migrating() && stored_level(image).is_some() {
+        records.push(migrating_record(false));
+    }
     if current == FIRST_RELEASE {
         // As in a new cluster. It also makes the first release, which knows no levels, refuse its own registration.
         records.push(feature_record(&Text::from_static(TRANSACTION_VERSION), 2));

@@ -143,6 +143,7 @@ impl Controller {
         records.extend(balancing::note_placements(&self.image, &self.settings, command, &records));
         records.extend(backup_history::acceptance_record(&self.image, &records));
         let (level, had_vltava) = (self.image.finalized_level(), self.image.has_run_vltava());
+        let was_migrating = self.image.is_migrating();
         let has_past = self.image.topic_count() > 0 || self.image.brokers().next().is_some();
         let has_configs = records.iter().any(|record| matches!(record, Record::Config(_)));
         let affects_replication = records.iter().any(default_replication::is_affected_by);
@@ -156,6 +157,9 @@ impl Controller {
             self.follow_replication(&before, command, &mut records);
         }
         let preserved = finalize::preserve(level, had_vltava, &self.image);
+        let marker = (was_migrating && preserved.is_some()).then(|| crate::upgrade::migrating_record(true));
+        self.apply(marker.as_slice());
+        records.extend(marker);
         let followed = preserved.or_else(|| finalize::advise(level, has_past, &self.image));
         let is_new = !has_past && !had_vltava;
         let followed =
@@ -285,6 +289,9 @@ impl Controller {
             }
             Command::MoveReplicas(orders) => {
                 (balancing::carry_out(image, settings, &self.voters, orders), Reply::MoveReplicas)
+            }
+            Command::EndMigration => {
+                (finalize::end_migration(image, settings, &self.voters), Reply::UpdateFeatures(Ok(())))
             }
             Command::AdvanceIdleLog => {
                 // Any record also aborts a transaction that the last controller left open, which holds back snapshots.

@@ -117,6 +117,13 @@ const NODES: &[Code] = &[
         .names(Names::Nothing)
         .logs_recovery("the clocks of the nodes agree again")
         .traits(&[Severe]),
+    warning("unfinalized_upgrade")
+        .means(
+            "Every node has run a newer release for a week, or for ten minutes if the cluster's level lacks repair, \
+             healing or demotion.",
+        )
+        .remedy("[Finalize](restarts.md#finalize) the upgrade.")
+        .names(Names::Nothing),
     warning("unlisted_node")
         .means("A node authenticates as a user that will be refused once the upgrade is finalized.")
         .remedy("Add the user to `super.users`.")

@@ -121,6 +121,7 @@ impl Membership {
         };
         let outcome = self.decide_for(context, &command, Some(to));
         if matches!(command, Command::Heartbeat(_)) {
+            self.decide(context, &Command::EndMigration);
             self.decide(context, &Command::RaiseReplication);
             if is_idle {
                 self.decide(context, &Command::AdvanceIdleLog);

@@ -168,6 +168,28 @@ fn kafkas_features_are_usable_while_no_level_is_stored() {
 }
 
 #[test]
+fn a_live_migration_is_finalized_when_its_last_kafka_node_has_gone() {
+    let level = |cluster: &mut Cluster| {
+        cluster.decide(Command::EndMigration);
+        cluster.committed.finalized_level()
+    };
+    let unfenced = |id, features| Broker { fenced: false, ..running(id, features) };
+    for first in [KAFKA_4_3, VLTAVA_UNDER_KAFKA] {
+        let mut cluster = Cluster::continuing(image(30, &[first, VLTAVA], &[KAFKA_4_3]));
+        assert_eq!(level(&mut cluster), 3);
+        assert_eq!((cluster.replace(unfenced(1, VLTAVA)), level(&mut cluster)), (None, 3), "a voter runs Kafka");
+        cluster.decide(Command::RegisterController(Box::new(controller(101, VLTAVA))));
+        assert_eq!(level(&mut cluster), LATEST);
+        assert!(!cluster.committed.is_migrating());
+        assert_eq!(cluster.replace(running(1, KAFKA_4_3)), None, "rollback to Kafka");
+    }
+    let mut under_kafka = Cluster::continuing(image(30, &[VLTAVA_UNDER_KAFKA; 2], &[VLTAVA]));
+    assert_eq!(level(&mut under_kafka), LATEST);
+    let mut upgraded = Cluster::continuing(after(&image(30, &[VLTAVA], &[VLTAVA]), &[upgrade::level_record(3)]));
+    assert_eq!(level(&mut upgraded), 3, "it may roll back to an earlier release");
+}
+
+#[test]
 fn a_kafka_broker_must_support_every_finalized_feature() {
     let groups = [feature_record(&Text::from("group.version"), 1)];
     let mut cluster = Cluster::continuing(after(&image(21, &[KAFKA_4_3], &[]), &groups));

@@ -2,7 +2,7 @@
 //!
 //! Node 3 suffers the damage, and is the preferred leader of the topics that these drills create.
 
-mod batches;
+pub(super) mod batches;
 mod elections;
 mod expiry;
 mod repairs;

@@ -12,6 +12,7 @@ mod snapshots;
 pub use clients::PREFIX;
 
 use super::cluster::Cluster;
+use super::damage::batches::{Batch, Field};
 use super::load::{PARTITIONS, TOPICS};
 use super::{Drill, Outcome, ensure};
 use crate::chaos::{now, replicas};
@@ -90,6 +91,7 @@ fn migrate(cluster: &mut Cluster, layout: &Layout) -> Outcome {
         migration.add_and_remove_broker()?;
     }
     migration.roll("migration", Implementation::Vltava)?;
+    migration.check_repair()?;
     migration.verify()?;
     migration.roll("rollback", Implementation::Kafka)?;
     // Every node has just restarted. A restart of all at once would test only Kafka.
@@ -183,6 +185,26 @@ impl Migration<'_> {
         }
         self.clients.start_round(self.cluster, self.round)?;
         self.cluster.check_logs()
+    }
+
+    /// Without any further step, the migrated cluster repairs a damaged replica.
+    fn check_repair(&mut self) -> Outcome {
+        let cluster = &mut *self.cluster;
+        cluster.wait("the cluster to finalize itself", |cluster| {
+            let status = cluster.admin("vltava cluster upgrade")?;
+            ensure(status.contains("finalized: all features"), status)
+        })?;
+        cluster.admin("vltava topic create ponds --replica-assignment 3:1:2")?;
+        cluster.wait_healthy()?;
+        cluster.admin("seq 1000 | vltava produce ponds")?;
+        cluster.accept_changes(&["ponds"])?;
+        let batches = Batch::in_directory(cluster, "disk*/2/ponds-0")?;
+        batches.first().ok_or("the replica has no batch")?.flip_bit(Field::Records)?;
+        let output = cluster.admin("vltava broker scrub ponds")?;
+        ensure(output.contains("repaired"), output)?;
+        let compare = "cmp <(cat disk*/2/ponds-0/*.log) <(cat disk*/3/ponds-0/*.log)";
+        cluster.wait("identical replicas", |cluster| cluster.run(compare))?;
+        cluster.wait_healthy()
     }
 
     fn verify(&mut self) -> Outcome {
