@@ -175,7 +175,6 @@ impl Coordinator {
         let outdated = std::mem::take(&mut self.baselines.outdated);
         let (cluster, mut changes) = (&*self.metadata.cluster, Vec::new());
         for (id, deleted) in &outdated.0 {
-            self.groups.get_mut(id).into_iter().for_each(|group| group.note_members(now.at));
             let group = self.groups.get(id).filter(|group| group.group_type() != GroupType::Share);
             let mut topics = group.map(Group::consumed_topics).unwrap_or_default();
             topics.extend(self.baselines.of(id).iter().map(|(topic, _)| topic));

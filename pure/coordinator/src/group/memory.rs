@@ -87,10 +87,11 @@ impl Group {
 }
 
 impl Coordinator {
-    /// Updates the holdings after a group has changed, or was removed.
+    /// Updates the holdings, and what follows from a group's members, after it has changed or was removed.
     pub(super) fn account(&mut self, id: &Text) {
         let bytes = self.groups.get_mut(id).map(|group| {
             group.footprint.members_peak = group.footprint.members_peak.max(group.attendance());
+            group.note_members(self.decided_at);
             group.memory_bytes() + self.baselines.memory_bytes(id)
         });
         if bytes.is_none() {

@@ -189,10 +189,7 @@ impl Coordinator {
         }
         let changed = memory::changed_by(&command);
         let decision = self.run(now, |groups, step| decide::decide(groups, step, token, command));
-        if let Some(id) = &changed {
-            self.account(id);
-            self.groups.get_mut(id).into_iter().for_each(|group| group.note_members(now.at));
-        }
+        changed.iter().for_each(|id| self.account(id));
         decision
     }
 

@@ -135,7 +135,7 @@ pub(super) struct Group {
     /// Offsets of open transactions.
     pub pending_offsets: PendingOffsets,
     pub footprint: Footprint,
-    /// Since when it has had members on this coordinator, without a break.
+    /// Since when it has had members without a break. Zero if it had them when it was loaded.
     pub running_since: Option<Instant>,
 }
 

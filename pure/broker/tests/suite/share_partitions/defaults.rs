@@ -54,10 +54,12 @@ fn a_failing_job_backs_off_and_is_set_aside() {
         let connection = queue.connect_to_shard(1, 1);
         let (client_software_name, client_software_version) = (software.into(), "1".into());
         queue.send(connection, 3, &message!(ApiVersionsRequest { client_software_name, client_software_version }));
+        queue.sleep_ms(10);
         queue.take::<wire::ApiVersionsRequest>(connection, 3);
         let named = vec![message!(metadata_request::MetadataRequestTopic { name: Some(LETTERS.into()) })];
         for (topics, is_expected) in [(None, is_listed), (Some(named), true)] {
             queue.send(connection, 12, &message!(MetadataRequest { topics }));
+            queue.sleep_ms(10);
             let topics = queue.take::<wire::MetadataRequest>(connection, 12).topics;
             let is_found = topics.iter().any(|topic| topic.name.as_deref() == Some(LETTERS) && topic.is_internal);
             assert_eq!(is_found, is_expected, "{software}");
