@@ -2,7 +2,7 @@
 //!
 //! Interprets only the responses that list the nodes. Callers decide whether to retry a failed request.
 
-use crate::admin::Refused;
+use crate::admin::ApiError;
 use crate::connection::{ANY_VERSION, Broken, CallResult, Connection, Range, Waiting};
 use crate::discovery::{self, Discovery};
 use crate::metadata::{Broker, Metadata, Partition, Topic};
@@ -124,7 +124,7 @@ pub struct Cluster {
     pub rng: Rng,
     discovery: Discovery,
     /// The error of the last attempt to list the controllers.
-    discovery_error: Option<Refused>,
+    discovery_error: Option<ApiError>,
     metadata: Metadata,
     links: BTreeMap<LinkId, (Peer, Connection)>,
     attempts: BTreeMap<Peer, Attempts>,
@@ -225,11 +225,6 @@ impl Cluster {
     /// Takes the results of the requests that have completed or failed.
     pub fn take_results(&mut self) -> Vec<CallResult> {
         std::mem::take(&mut self.results)
-    }
-
-    #[deprecated(note = "renamed to `take_results`")]
-    pub fn take_answers(&mut self) -> Vec<CallResult> {
-        self.take_results()
     }
 
     pub fn poll_transmit(&mut self) -> Option<Transmit> {
@@ -449,7 +444,7 @@ impl Cluster {
 
     /// The error with which a controller rejected the last request for the list of controllers.
     #[must_use]
-    pub fn discovery_error(&self) -> Option<&Refused> {
+    pub fn discovery_error(&self) -> Option<&ApiError> {
         self.discovery_error.as_ref()
     }
 

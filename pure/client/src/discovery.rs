@@ -1,6 +1,6 @@
 //! How a client finds the nodes behind its bootstrap servers.
 
-use crate::admin::Refused;
+use crate::admin::ApiError;
 use types::ErrorCode;
 use wire::describe_cluster_response::DescribeClusterBroker;
 use wire::metadata_response::MetadataResponseBroker;
@@ -26,14 +26,14 @@ pub(crate) fn controllers_request() -> Request {
 }
 
 /// The controllers in the place of brokers, or `None` if the responding node lists no controllers.
-pub(crate) fn controllers(response: &DescribeClusterResponse) -> Result<Option<MetadataResponse>, Refused> {
+pub(crate) fn controllers(response: &DescribeClusterResponse) -> Result<Option<MetadataResponse>, ApiError> {
     // Controllers do not register below `metadata.version` 3.7-IV0.
     let unlisted =
         [ErrorCode::MISMATCHED_ENDPOINT_TYPE, ErrorCode::UNSUPPORTED_ENDPOINT_TYPE, ErrorCode::UNSUPPORTED_VERSION];
     if unlisted.contains(&response.error_code) {
         return Ok(None);
     }
-    Refused::check(response.error_code, response.error_message.as_ref())?;
+    ApiError::check(response.error_code, response.error_message.as_ref())?;
     let node = |controller: &DescribeClusterBroker| MetadataResponseBroker {
         node_id: controller.broker_id,
         host: controller.host.clone(),

@@ -20,15 +20,15 @@ pub use cluster::{Call, Cluster, Failure, Options, Target};
 #[doc(hidden)]
 pub use connection::is_tls_record;
 #[doc(hidden)]
-pub use consumer::fetch_session::{FetchTarget, Session as FetchSession};
+pub use consumer::fetch_session::{FetchSession, FetchTarget};
 pub use consumer::share::{
     AcknowledgeError, AcknowledgeType, Acknowledged, AcknowledgementMode, AcquireMode, ShareConsumer,
     ShareConsumerMetrics, ShareConsumerOptions, ShareEvent, ShareRecord, UsageError,
 };
 pub use consumer::{
-    Assignment, Assignor, CommitError, Consumed, ConsumedRecord, Consumer, ConsumerEvent, ConsumerMetrics,
+    Assignment, Assignor, AutoOffsetReset, CommitError, ConsumedRecord, Consumer, ConsumerEvent, ConsumerMetrics,
     ConsumerNotice, ConsumerOptions, GroupMetadata, GroupOptions, GroupProtocol, Member, Members, OffsetAndMetadata,
-    PartitionAssignor, Position, Reset, TopicPartition,
+    PartitionAssignor, PartitionRecords, Position, TopicPartition,
 };
 pub use discovery::Discovery;
 pub use metadata::{Broker, Partition, Topic};
@@ -45,9 +45,6 @@ pub use stats::BrokerStats;
 pub use types::{ProducerEpoch, ProducerId, Sequence, host_and_port, is_loopback, is_wildcard};
 
 pub use types::{ErrorCode, Instant, LeaderEpoch, NodeId, Now, Offset, PartitionIndex, Text, Timestamp, TopicId, Uuid};
-
-// Released names of the types above.
-pub use {EnqueueError as NotTaken, Enqueued as Taken, RecordLocation as Place, TopicPartition as Spot};
 
 use bytes::{Bytes, BytesMut};
 

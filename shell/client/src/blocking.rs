@@ -16,8 +16,8 @@
 //! ```
 
 use crate::{
-    ConsumerConfig, ConsumerRecords, DeliveryFuture, Error, GroupMetadata, Offset, OffsetAndMetadata, Partition,
-    ProducerConfig, ProducerRecord, RebalanceListener, RecordMetadata, Text, Timestamp, TopicPartition, Undelivered,
+    ConsumerConfig, ConsumerRecords, DeliveryError, DeliveryFuture, Error, GroupMetadata, Offset, OffsetAndMetadata,
+    Partition, ProducerConfig, ProducerRecord, RebalanceListener, RecordMetadata, Text, Timestamp, TopicPartition,
 };
 use std::collections::BTreeMap;
 use std::pin::pin;
@@ -100,7 +100,7 @@ impl From<crate::Producer> for Producer {
 
 blocking!(Producer {
     fn send(self: &Self, record: ProducerRecord) -> Result<DeliveryFuture, Error>;
-    fn deliver(self: &Self, record: ProducerRecord) -> Result<RecordMetadata, Undelivered>;
+    fn deliver(self: &Self, record: ProducerRecord) -> Result<RecordMetadata, DeliveryError>;
     fn send_with(self: &Self, record: ProducerRecord, callback: impl FnOnce(Result<RecordMetadata, Error>) + Send + 'static);
     fn partitions_for(self: &Self, topic: impl Into<Text>) -> Result<Vec<Partition>, Error>;
     fn flush(self: &Self);

@@ -1,6 +1,6 @@
 //! The client's error type and its messages.
 
-use client::admin::Refused;
+use client::admin::ApiError;
 use client::{ErrorCode, ErrorGroup, Failure, Offset, TopicPartition, TransactionError};
 use std::fmt;
 
@@ -14,7 +14,7 @@ pub enum Error {
     /// TLS or SASL authentication of the client or the broker failed. The message has the address and the cause.
     Authentication(String),
     /// The request was rejected with a Kafka error code, by a broker or by the client's own validation.
-    Refused(Refused),
+    Refused(ApiError),
     /// The operation timed out, but may have taken effect. `problem` is the likely cause, if one is known.
     TimedOut { problem: Option<String> },
     /// The connection closed before the response arrived. The operation may have taken effect.
@@ -32,15 +32,15 @@ pub enum Error {
     /// The subscription pattern is not a valid regular expression.
     BadPattern(String),
     /// The partition is not assigned to this consumer.
-    NotAssigned { spot: TopicPartition },
+    NotAssigned { partition: TopicPartition },
     /// The partition has no committed offset, and `auto.offset.reset` is `none`.
-    NoOffset { spot: TopicPartition },
+    NoOffset { partition: TopicPartition },
     /// The position is outside the log, and `auto.offset.reset` is `none`.
-    OutOfRange { spot: TopicPartition, position: Offset },
+    OutOfRange { partition: TopicPartition, position: Offset },
     /// The log was truncated below the position, at `diverged_at` if known, and `auto.offset.reset` is `none`.
-    Truncated { spot: TopicPartition, position: Offset, diverged_at: Option<Offset> },
+    Truncated { partition: TopicPartition, position: Offset, diverged_at: Option<Offset> },
     /// The batch at the position cannot be decoded, or the client is not authorized to read it.
-    Unreadable { spot: TopicPartition, position: Offset, code: ErrorCode },
+    Unreadable { partition: TopicPartition, position: Offset, code: ErrorCode },
 }
 
 impl Error {
@@ -91,11 +91,11 @@ impl Error {
     }
 
     pub(crate) fn of_code(code: ErrorCode) -> Error {
-        Error::Refused(Refused { code, message: None })
+        Error::Refused(ApiError { code, message: None })
     }
 
     pub(crate) fn refused(code: ErrorCode, why: &str) -> Error {
-        Error::Refused(Refused { code, message: Some(why.to_owned()) })
+        Error::Refused(ApiError { code, message: Some(why.to_owned()) })
     }
 
     /// The error for a subscribed topic that is invalid or not authorized.
@@ -117,8 +117,8 @@ impl Error {
     }
 }
 
-impl From<Refused> for Error {
-    fn from(refused: Refused) -> Error {
+impl From<ApiError> for Error {
+    fn from(refused: ApiError) -> Error {
         Error::Refused(refused)
     }
 }
@@ -144,31 +144,31 @@ impl fmt::Display for Error {
             }
             Error::Closed => f.write_str("the client is closed"),
             Error::BadPattern(why) => write!(f, "invalid topic pattern {why}"),
-            Error::NotAssigned { spot: (topic, partition) } => {
+            Error::NotAssigned { partition: (topic, partition) } => {
                 write!(f, "{topic}-{partition} is not assigned to this consumer: assign it, or wait for a rebalance")
             }
-            Error::NoOffset { spot: (topic, partition) } => write!(
+            Error::NoOffset { partition: (topic, partition) } => write!(
                 f,
                 "{topic}-{partition} has no committed offset, and auto.offset.reset is none; seek, or set \
                  auto.offset.reset to earliest or latest"
             ),
-            Error::OutOfRange { spot: (topic, partition), position } => write!(
+            Error::OutOfRange { partition: (topic, partition), position } => write!(
                 f,
                 "offset {position} is out of range for {topic}-{partition}, and auto.offset.reset is none; seek to a \
                  valid offset"
             ),
-            Error::Truncated { spot: (topic, partition), position, diverged_at } => {
+            Error::Truncated { partition: (topic, partition), position, diverged_at } => {
                 write!(f, "the log of {topic}-{partition} was truncated below the consumer's position {position}")?;
                 diverged_at.map_or(Ok(()), |at| write!(f, ", at offset {at}"))?;
                 f.write_str("; seek to a valid offset")
             }
-            Error::Unreadable { spot, position, code: ErrorCode::UNSUPPORTED_FOR_MESSAGE_FORMAT } => write!(
+            Error::Unreadable { partition, position, code: ErrorCode::UNSUPPORTED_FOR_MESSAGE_FORMAT } => write!(
                 f,
                 "{}-{} has message format v0 or v1 at offset {position}, and this client reads only v2 (Kafka 0.11 and \
                  later); read these records with a Java consumer, or seek past them",
-                spot.0, spot.1
+                partition.0, partition.1
             ),
-            Error::Unreadable { spot: (topic, partition), position, code } => {
+            Error::Unreadable { partition: (topic, partition), position, code } => {
                 write!(f, "failed to read {topic}-{partition} at offset {position} ({code}); seek past it to continue")
             }
         }

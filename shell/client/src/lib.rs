@@ -38,7 +38,6 @@
 struct Readme;
 
 mod admin;
-mod aliases;
 pub mod blocking;
 mod clock;
 mod connection;
@@ -62,14 +61,13 @@ mod telemetry;
 pub mod text;
 
 pub use admin::*;
-pub use aliases::*;
 pub use bytes::Bytes;
 pub use client::BrokerStats;
 pub use client::admin::{
-    Acl, AclFilter, AclOperation, AclPattern, AclPermission, AclResource, ActiveProducer, ClusterDescription, Config,
-    ConfigChange, ConfigSource, Eligible, Feature, FeatureChange, Features, Group, GroupMember, ListedGroup,
-    ListedTransaction, LogDir, NewTopic, OffsetAt, Overview, PartitionResults, PatternFilter, Quorum, QuorumReplica,
-    Reassignment, Refused, Registered, ReplicaSize, Resource, TransactionState, VoterListener,
+    Acl, AclFilter, AclOperation, AclPattern, AclPermission, AclResource, ActiveProducer, ApiError, ClusterDescription,
+    ConfigChange, ConfigEntry, ConfigResource, ConfigSource, EligibleLeaderReplicas, Feature, FeatureChange, Features,
+    Group, GroupMember, ListedGroup, ListedTransaction, LogDir, NewTopic, OffsetSpec, Overview, PartitionResults,
+    PatternFilter, Quorum, QuorumReplica, Reassignment, RegisteredBroker, ReplicaSize, TransactionState, VoterListener,
 };
 #[doc(hidden)]
 pub use client::admin::{AdminRequest, NodeVersions, Request, Response};
@@ -83,10 +81,10 @@ pub use client::{
     AcknowledgeType, AcknowledgementMode, AcquireMode, ShareConsumerMetrics, ShareConsumerOptions, ShareRecord,
 };
 pub use client::{
-    Acks, Assignment, Assignor, Broker, Codec, Consumed, ConsumedRecord, ConsumerMetrics, ConsumerOptions, ErrorCode,
-    ErrorGroup, GroupMetadata, GroupOptions, GroupProtocol, LeaderEpoch, Member, Members, NodeId, Offset,
-    OffsetAndMetadata, Options, Partition, PartitionAssignor, PartitionIndex, Partitioner, Partitioning,
-    ProducerMetrics, ProducerOptions, ProducerRecord, Reset, Text, Timestamp, TimestampType, Topic, TopicId,
+    Acks, Assignment, Assignor, AutoOffsetReset, Broker, Codec, ConsumedRecord, ConsumerMetrics, ConsumerOptions,
+    ErrorCode, ErrorGroup, GroupMetadata, GroupOptions, GroupProtocol, LeaderEpoch, Member, Members, NodeId, Offset,
+    OffsetAndMetadata, Options, Partition, PartitionAssignor, PartitionIndex, PartitionRecords, Partitioner,
+    Partitioning, ProducerMetrics, ProducerOptions, ProducerRecord, Text, Timestamp, TimestampType, Topic, TopicId,
     TopicPartition, TransactionError, Uuid, partition_of_key,
 };
 #[doc(hidden)]
@@ -97,11 +95,11 @@ pub use consumer::{Consumer, ConsumerRecords, PartitionStream, RebalanceFuture, 
 pub use consumer::{FailedRecord, FailureAction, ProcessError, ProcessOptions};
 pub use error::Error;
 pub use options::{
-    ADMIN, AdminConfig, CONSUMER, Config as ClientConfig, ConsumerConfig, Definition, PRODUCER, ProducerConfig,
-    SHARE_CONSUMER, ShareConsumerConfig, definitions, read_properties, register_partitioner,
+    ADMIN, AdminConfig, CONSUMER, ClientConfig, ConsumerConfig, Definition, PRODUCER, ProducerConfig, SHARE_CONSUMER,
+    ShareConsumerConfig, definitions, read_properties, register_partitioner,
 };
 pub use partitioners::LibrdkafkaPartitioner;
-pub use producer::{DeliveryFuture, Producer, RecordMetadata, TrySendError, Undelivered};
+pub use producer::{DeliveryError, DeliveryFuture, Producer, RecordMetadata, TrySendError};
 pub use security::{Token, TokenSupplier};
 pub use share_consumer::{AcknowledgementResult, CommitResults, ShareConsumer};
 #[cfg(feature = "opentelemetry")]
@@ -111,8 +109,6 @@ pub use telemetry::{propagation::trace_context, spans::start_process_span};
 #[cfg(feature = "tls")]
 #[doc(hidden)]
 pub mod stores {
-    #[cfg(feature = "oauth")]
-    pub use crate::http::download as get;
     pub use crate::security::Secret;
     pub use crate::security::certificate::Certificate;
     pub use crate::security::jaas::Jaas;
@@ -151,7 +147,7 @@ pub mod kerberos {
 pub mod sources {
     pub use crate::options::misspelling_of;
     pub use crate::options::properties::{
-        Property, entries as parse_properties, is_setting_name, parse as parse_options, read as read_properties_text,
+        Property, is_setting_name, parse_options, parse_properties, read_properties_text,
     };
     pub use crate::options::providers::{Providers, environment, resolve_all};
     pub use crate::security::jaas::{JaasFile, Section, SystemProperties};

@@ -7,7 +7,7 @@ use crate::error::Error;
 use crate::panics::{self, lock};
 use crate::producer::{DeliveryFuture, Producer};
 use bytes::Bytes;
-use client::{Consumed, ConsumedRecord, ProducerRecord, TopicPartition, Uuid};
+use client::{ConsumedRecord, PartitionRecords, ProducerRecord, TopicPartition, Uuid};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use std::collections::BTreeMap;
@@ -142,7 +142,7 @@ impl<K, V> TypedProducer<K, V> {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TypedRecord<K, V> {
     /// The topic and partition.
-    pub spot: TopicPartition,
+    pub partition: TopicPartition,
     /// The deserialized key.
     pub key: K,
     /// The deserialized value.
@@ -197,20 +197,22 @@ impl<K, V> TypedConsumer<K, V> {
         *lock(&self.last_failure) = None;
         let polled = self.consumer.poll(timeout).await?;
         let (mut typed, mut failure, mut unreturned) = (Vec::new(), None, BTreeMap::new());
-        for Consumed { spot, records, .. } in polled {
+        for PartitionRecords { spot: partition, records, .. } in polled {
             for record in records {
                 let offset = record.offset;
                 if failure.is_none() {
-                    match self.read(&spot.0, &record) {
+                    match self.read(&partition.0, &record) {
                         Ok((key, value)) => {
-                            typed.push(TypedRecord { spot: spot.clone(), key, value, record });
+                            typed.push(TypedRecord { partition: partition.clone(), key, value, record });
                             continue;
                         }
-                        Err(error) => failure = Some(DeserializationError { partition: spot.clone(), record, error }),
+                        Err(error) => {
+                            failure = Some(DeserializationError { partition: partition.clone(), record, error })
+                        }
                     }
                 }
                 // A partition can have several runs, and must resume at the first record that is not returned.
-                unreturned.entry(spot).or_insert(offset);
+                unreturned.entry(partition).or_insert(offset);
                 break;
             }
         }

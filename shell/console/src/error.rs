@@ -63,7 +63,7 @@ impl ApiError {
         };
         match error {
             // The client's own text advises seeking past the batch.
-            Error::Unreadable { spot: (topic, _), code, .. } if is_denial(*code) => {
+            Error::Unreadable { partition: (topic, _), code, .. } if is_denial(*code) => {
                 ApiError::forbidden(format!("not authorized to read topic `{topic}` ({code})"))
             }
             error => ApiError::new(status, format!("{doing}: {error}")),

@@ -12,7 +12,7 @@ use terminal::session::{Connection, Session};
 use terminal::table::count;
 use tokio::sync::mpsc;
 use vltava_client::{
-    Bytes, CONSUMER, Codec, DeliveryFuture, Error, OffsetAt, PRODUCER, ProducerRecord, Text, TopicPartition,
+    Bytes, CONSUMER, Codec, DeliveryFuture, Error, OffsetSpec, PRODUCER, ProducerRecord, Text, TopicPartition,
 };
 
 /// The most unacknowledged records before sending waits.
@@ -235,8 +235,8 @@ impl Consume {
         let partitions: Vec<TopicPartition> =
             topic.partitions.iter().map(|known| (topic.name.clone(), known.index)).collect();
         let doing = || session.context(format!("reading topic `{}`", self.topic));
-        let starts = session.client.list_offsets(partitions.clone(), OffsetAt::Earliest).await.map_err(doing())?;
-        let mut ends = session.client.list_offsets(partitions, OffsetAt::Latest).await.map_err(doing())?;
+        let starts = session.client.list_offsets(partitions.clone(), OffsetSpec::Earliest).await.map_err(doing())?;
+        let mut ends = session.client.list_offsets(partitions, OffsetSpec::Latest).await.map_err(doing())?;
         ends.retain(|partition, end| *end > starts.get(partition).copied().flatten());
         let consumer = session.client.consumer(super::consume::given(session, None)?);
         let bar = session.bar(self.num_records, Unit::Items);

@@ -1,6 +1,6 @@
 //! Why a step of a link failed.
 
-use client::admin::Refused;
+use client::admin::ApiError;
 use std::fmt;
 use types::{ErrorCode, Text};
 
@@ -19,11 +19,11 @@ impl Error {
     }
 
     pub(crate) fn check(code: ErrorCode, message: Option<&Text>) -> Result<()> {
-        Refused::check(code, message).map_err(Error::from)
+        ApiError::check(code, message).map_err(Error::from)
     }
 
     pub(crate) fn unexpected() -> Error {
-        Refused::foreign().into()
+        ApiError::foreign().into()
     }
 
     #[must_use]
@@ -38,8 +38,8 @@ impl From<String> for Error {
     }
 }
 
-impl From<Refused> for Error {
-    fn from(Refused { code, message }: Refused) -> Error {
+impl From<ApiError> for Error {
+    fn from(ApiError { code, message }: ApiError) -> Error {
         Error { code, message: message.filter(|it| !it.is_empty()).unwrap_or_else(|| code.to_string()) }
     }
 }

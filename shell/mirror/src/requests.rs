@@ -2,7 +2,7 @@
 
 use crate::status::DivergedTopic;
 use crate::verify;
-use client::admin::{AdminRequest, Refused};
+use client::admin::{AdminRequest, ApiError};
 use metadata::acl::Acl;
 use metadata::mirror::{Cut, SourceTopic};
 use serde::de::DeserializeOwned;
@@ -99,10 +99,10 @@ impl<T: DeserializeOwned> AdminRequest for Typed<T> {
         QueryMirrorRequest { query, ..Default::default() }.into()
     }
 
-    fn read(&self, response: Response) -> Result<T, Refused> {
-        let Response::QueryMirror(response) = response else { return Err(Refused::foreign()) };
-        Refused::check(response.error_code, response.error_message.as_ref())?;
-        serde_json::from_slice(&response.report).map_err(|_| Refused::foreign())
+    fn read(&self, response: Response) -> Result<T, ApiError> {
+        let Response::QueryMirror(response) = response else { return Err(ApiError::foreign()) };
+        ApiError::check(response.error_code, response.error_message.as_ref())?;
+        serde_json::from_slice(&response.report).map_err(|_| ApiError::foreign())
     }
 }
 
@@ -156,9 +156,9 @@ impl AdminRequest for Alter {
         .into()
     }
 
-    fn read(&self, response: Response) -> Result<Altered, Refused> {
-        let Response::AlterMirror(response) = response else { return Err(Refused::foreign()) };
-        Refused::check(response.error_code, response.error_message.as_ref())?;
+    fn read(&self, response: Response) -> Result<Altered, ApiError> {
+        let Response::AlterMirror(response) = response else { return Err(ApiError::foreign()) };
+        ApiError::check(response.error_code, response.error_message.as_ref())?;
         let failures = response.failures.iter().map(|it| (it.name.detached(), it.message.to_string())).collect();
         Ok(Altered { epoch: response.link_epoch, failures })
     }

@@ -7,8 +7,8 @@ pub use metadata::acl::{CLUSTER, Cidr, host_of};
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 use vltava_client::{
-    Acl as Rule, AclFilter, AclOperation, AclPattern, AclPermission, AclResource, Config, ErrorCode, Resource, Text,
-    Uuid,
+    Acl as Rule, AclFilter, AclOperation, AclPattern, AclPermission, AclResource, ConfigEntry, ConfigResource,
+    ErrorCode, Text, Uuid,
 };
 
 /// An operation that a principal attempts.
@@ -93,15 +93,15 @@ pub async fn explain(session: &dyn AdminSession, access: &Access<'_>) -> Result<
 async fn authorizer(session: &dyn AdminSession) -> Result<(Authorizer, bool), OperationError> {
     let overview = session.request("describing the cluster", session.client().overview()).await?;
     let known = match overview.brokers.first() {
-        Some(first) => session.client().configs(Resource::broker(first.node)).await.unwrap_or_default(),
+        Some(first) => session.client().configs(ConfigResource::broker(first.node)).await.unwrap_or_default(),
         None => Vec::new(),
     };
     Ok(authorizer_of(&known))
 }
 
 /// The authorizer of a broker with these settings, and whether they include `super.users`.
-pub fn authorizer_of(known: &[Config]) -> (Authorizer, bool) {
-    let value = |name: &str| Config::value_of(known, name);
+pub fn authorizer_of(known: &[ConfigEntry]) -> (Authorizer, bool) {
+    let value = |name: &str| ConfigEntry::value_of(known, name);
     let has_super_users = value("super.users").is_some();
     let super_users = acl::split(value("super.users").unwrap_or_default()).map(Text::from).collect();
     let allows_unnamed = value("allow.everyone.if.no.acl.found").is_some_and(|value| value == "true");

@@ -7,7 +7,8 @@ use crate::session::{AdminSession, all};
 use metadata::balancer::{DirectoryLoad, Load};
 use std::collections::{BTreeMap, BTreeSet};
 use vltava_client::{
-    ClusterDescription, Error, LogDir, NodeId, Overview, Partition, Reassignment, Registered, Topic, TopicPartition,
+    ClusterDescription, Error, LogDir, NodeId, Overview, Partition, Reassignment, RegisteredBroker, Topic,
+    TopicPartition,
 };
 
 #[derive(Debug)]
@@ -75,7 +76,7 @@ impl ClusterSnapshot {
                     directories.retain(|directory| directory.error.is_ok());
                     snapshot.disks.extend(disks_of(&directories, &cordons).map(|disks| (node, disks)));
                     let sizes = directories.into_iter().flat_map(|it| it.replicas).filter(|size| !size.is_future);
-                    snapshot.sizes.extend(sizes.map(|size| ((size.spot, node), size.size_bytes)));
+                    snapshot.sizes.extend(sizes.map(|size| ((size.partition, node), size.size_bytes)));
                     if !cordons.is_empty() && cordons.iter().all(|(_, is_cordoned)| *is_cordoned) {
                         snapshot.cordoned.insert(node);
                     }
@@ -117,7 +118,7 @@ impl ClusterSnapshot {
     }
 
     /// `alive`, `fenced`, or `silent` for a broker that did not respond.
-    pub fn state(&self, registered: &Registered) -> &'static str {
+    pub fn state(&self, registered: &RegisteredBroker) -> &'static str {
         match registered.broker.node {
             node if registered.is_fenced || !self.live_brokers().contains(&node) => "fenced",
             node if self.unresponsive.contains(&node) => "silent",

@@ -3,7 +3,7 @@
 use crate::error::OperationError;
 use crate::session::AdminSession;
 use metadata::cordon::{ALL, SETTING};
-use vltava_client::{ConfigChange, NodeId, Resource, Text};
+use vltava_client::{ConfigChange, ConfigResource, NodeId, Text};
 
 /// Cordons all log directories of a running broker.
 pub async fn cordon(session: &dyn AdminSession, broker: NodeId) -> Result<(), OperationError> {
@@ -21,6 +21,6 @@ async fn alter(
     change: ConfigChange,
     doing: &str,
 ) -> Result<(), OperationError> {
-    let (resource, changes) = (Resource::broker(broker), vec![(Text::from_static(SETTING), change)]);
+    let (resource, changes) = (ConfigResource::broker(broker), vec![(Text::from_static(SETTING), change)]);
     session.request(&format!("{doing} broker {broker}"), session.client().alter_configs(resource, changes, false)).await
 }

@@ -5,7 +5,7 @@ use crate::error::OperationError;
 use crate::health::is_silent;
 use crate::session::AdminSession;
 use metadata::balancer::DECOMMISSIONED;
-use vltava_client::{Config, ConfigChange, ConfigSource, NodeId, Quorum, Resource, Text};
+use vltava_client::{ConfigChange, ConfigEntry, ConfigResource, ConfigSource, NodeId, Quorum, Text};
 
 pub async fn begin(session: &dyn AdminSession, node: NodeId) -> Result<(), OperationError> {
     alter(session, ConfigChange::Append(node.to_string().into()), &format!("decommissioning node {node}")).await
@@ -53,8 +53,8 @@ async fn may_vote(session: &dyn AdminSession, snapshot: &ClusterSnapshot, node: 
     if !snapshot.live_brokers().contains(&node) || snapshot.cordoned.contains(&node) {
         return false;
     }
-    let configs = session.with_short_timeout(session.client().configs(Resource::broker(node)));
-    let forbids = |config: &Config| {
+    let configs = session.with_short_timeout(session.client().configs(ConfigResource::broker(node)));
+    let forbids = |config: &ConfigEntry| {
         let setting = (config.name.as_str(), config.value.as_deref().unwrap_or_default());
         config.source != ConfigSource::Default
             && matches!(setting, ("process.roles", "broker") | ("controller.quorum.auto.join.enable", "false"))
@@ -63,6 +63,7 @@ async fn may_vote(session: &dyn AdminSession, snapshot: &ClusterSnapshot, node: 
 }
 
 async fn alter(session: &dyn AdminSession, change: ConfigChange, doing: &str) -> Result<(), OperationError> {
-    let (defaults, changes) = (Resource::Broker(Text::default()), vec![(Text::from_static(DECOMMISSIONED), change)]);
+    let (defaults, changes) =
+        (ConfigResource::Broker(Text::default()), vec![(Text::from_static(DECOMMISSIONED), change)]);
     session.request(doing, session.client().alter_configs(defaults, changes, false)).await
 }

@@ -135,12 +135,6 @@ pub fn is_denial(code: ErrorCode) -> bool {
     )
 }
 
-/// How to pass TLS and SASL settings, if the client's reason for a closed connection says that they may be missing.
-#[deprecated(note = "use `Cause::may_lack_security` and `SECURITY_HINT`")]
-pub fn security_hint(cause: &str) -> Option<&'static str> {
-    cause.contains("the listener requires").then_some(SECURITY_HINT)
-}
-
 /// A suggested fix, for errors whose broker message has none.
 fn hint(code: ErrorCode, has_message: bool) -> String {
     let hint = match code {

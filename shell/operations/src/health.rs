@@ -4,11 +4,11 @@ use crate::error::OperationError;
 use crate::session::AdminSession;
 use crate::text::name;
 use serde_json::{Value, json};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::time::Instant;
 use vltava_client::{
-    Config, Error, ErrorCode, NodeId, Overview, Partition, Quorum, QuorumReplica, Reassignment, Text, Timestamp, Topic,
+    ConfigEntry, Error, ErrorCode, Overview, Partition, Quorum, QuorumReplica, Reassignment, Text, Timestamp, Topic,
     TopicPartition,
 };
 
@@ -61,7 +61,10 @@ pub(crate) async fn min_isr(
     for (topic, configs) in described {
         match configs {
             Ok(configs) => {
-                found.insert(topic, Config::value_of(&configs, MIN_ISR).and_then(|it| it.parse().ok()).unwrap_or(1));
+                found.insert(
+                    topic,
+                    ConfigEntry::value_of(&configs, MIN_ISR).and_then(|it| it.parse().ok()).unwrap_or(1),
+                );
             }
             // It was deleted meanwhile.
             Err(refused) if refused.code == ErrorCode::UNKNOWN_TOPIC_OR_PARTITION => {}
@@ -132,25 +135,11 @@ impl Health {
         (health, failure)
     }
 
-    #[deprecated(note = "renamed to `best_effort`")]
-    pub async fn as_far_as_known(session: &dyn AdminSession, overview: &Overview) -> (Health, Option<OperationError>) {
-        Self::best_effort(session, overview).await
-    }
-
     /// Drops the under-replication that is only due to these reassignments.
     #[must_use]
     pub fn during(self, moves: Moves, overview: &Overview) -> Health {
         let under_replicated = select(overview, |topic, it| it.isr.len() < replication_factor(topic, it, &moves));
         Health { under_replicated, moves, ..self }
-    }
-
-    /// Drops the under-replication that is only due to these nodes, whose absence is planned.
-    #[deprecated(note = "`diagnosis::diagnose` accounts for maintenance")]
-    pub fn excuse(&mut self, overview: &Overview, planned: &BTreeSet<NodeId>) {
-        let is_missing = |it: &Partition, node: &NodeId| !it.isr.contains(node) && !planned.contains(node);
-        let unplanned =
-            BTreeSet::from_iter(select(overview, |_, it| it.replicas.iter().any(|node| is_missing(it, node))));
-        self.under_replicated.retain(|partition| unplanned.contains(partition));
     }
 
     pub fn json(&self) -> Value {

@@ -53,7 +53,7 @@ async fn sizes(session: &dyn AdminSession, moving: &[Moving<'_>], live: &BTreeSe
     for (node, response) in wanted.keys().zip(responses) {
         let Ok(directories) = response else { continue };
         let replicas = directories.into_iter().flat_map(|it| it.replicas).filter(|it| !it.is_future);
-        sizes.insert(*node, replicas.map(|it| (it.spot, it.size_bytes)).collect());
+        sizes.insert(*node, replicas.map(|it| (it.partition, it.size_bytes)).collect());
     }
     sizes
 }

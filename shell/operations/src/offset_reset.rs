@@ -4,7 +4,7 @@ use crate::error::OperationError;
 use crate::group_offsets::GroupOffsets;
 use crate::session::{AdminSession, Frontend, Unit};
 use std::collections::{BTreeMap, BTreeSet};
-use vltava_client::{Offset, OffsetAt, Timestamp, TopicPartition};
+use vltava_client::{Offset, OffsetSpec, Timestamp, TopicPartition};
 
 /// The partitions in one request: few enough for any size limit, and for the progress bar to advance.
 const AT_ONCE: usize = 500;
@@ -57,9 +57,9 @@ pub async fn plan(
         let list = async |at| {
             session.request("listing offsets", session.client().list_offsets(some.iter().cloned(), at)).await
         };
-        let (starts, ends) = (list(OffsetAt::Earliest).await?, list(OffsetAt::Latest).await?);
+        let (starts, ends) = (list(OffsetSpec::Earliest).await?, list(OffsetSpec::Latest).await?);
         let at_time =
-            if let Target::Time(time) = target { list(OffsetAt::Time(*time)).await? } else { BTreeMap::new() };
+            if let Target::Time(time) = target { list(OffsetSpec::Time(*time)).await? } else { BTreeMap::new() };
         for partition in some {
             let known = |offsets: &BTreeMap<TopicPartition, Option<Offset>>| offsets.get(partition).copied().flatten();
             let (start, end) = (known(&starts).unwrap_or(Offset(0)), known(&ends).unwrap_or(Offset(0)));

@@ -9,7 +9,7 @@ use crate::throttle::{self, Rate, Temporary};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::pin::{Pin, pin};
 use std::time::Duration;
-use vltava_client::{Error, ErrorCode, NodeId, PartitionIndex, Reassignment, Refused, TopicPartition};
+use vltava_client::{ApiError, Error, ErrorCode, NodeId, PartitionIndex, Reassignment, TopicPartition};
 
 /// The most concurrent moves: enough to keep brokers busy, and few enough that stopping leaves little in progress.
 const MOVING_MAX: usize = 32;
@@ -222,7 +222,7 @@ impl Executor<'_> {
     async fn elect(&self, outcome: &mut Outcome) -> Result<(), OperationError> {
         let mut left: BTreeSet<TopicPartition> =
             self.moves.iter().map(Move::partition).chain(self.elect.iter().cloned()).collect();
-        let mut failed: Vec<(TopicPartition, Refused)> = Vec::new();
+        let mut failed: Vec<(TopicPartition, ApiError)> = Vec::new();
         for _ in 0..10 {
             if left.is_empty() {
                 return Ok(());
@@ -318,7 +318,7 @@ async fn copied(session: &dyn AdminSession, in_flight: &BTreeMap<TopicPartition,
     let mut sum = 0_u64;
     for taker in destinations {
         for size in session.client().broker_sizes(NodeId(taker)).await.unwrap_or_default() {
-            if let Some(known) = in_flight.get(&size.spot).filter(|known| known.adding().any(|id| id == taker)) {
+            if let Some(known) = in_flight.get(&size.partition).filter(|known| known.adding().any(|id| id == taker)) {
                 sum = sum.saturating_add(size.size_bytes.min(known.bytes));
             }
         }

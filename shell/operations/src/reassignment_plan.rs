@@ -14,8 +14,6 @@ use vltava_client::{NodeId, Reassignment, TopicPartition};
 
 /// The assumed rate of a broker without a throttle: a gigabit link.
 pub const DEFAULT_RATE: Rate = Rate(100_000_000);
-#[deprecated(note = "renamed to `DEFAULT_RATE`")]
-pub const USUAL_RATE: Rate = DEFAULT_RATE;
 
 /// Planned reassignments and elections, with notes for the user.
 pub struct Plan {

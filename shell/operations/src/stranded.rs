@@ -7,7 +7,7 @@ use crate::session::AdminSession;
 use crate::text::{listed, name, some};
 use std::collections::BTreeMap;
 use std::time::Duration;
-use vltava_client::{Error, ErrorCode, NodeId, Refused, TopicPartition};
+use vltava_client::{ApiError, Error, ErrorCode, NodeId, TopicPartition};
 
 const POLL: Duration = Duration::from_millis(500);
 const POLLS_MAX: u32 = 120;
@@ -85,7 +85,7 @@ pub async fn give_up(
     Err(not_given_up(&refused))
 }
 
-fn not_given_up(refused: &[(TopicPartition, Refused)]) -> OperationError {
+fn not_given_up(refused: &[(TopicPartition, ApiError)]) -> OperationError {
     let names = some(refused.iter().map(|(partition, why)| format!("{} ({why})", name(partition))));
     OperationError::failed(format!("failed to give up {names}"))
 }
@@ -95,7 +95,7 @@ async fn check_compared(
     session: &dyn AdminSession,
     gone: NodeId,
     partitions: Vec<TopicPartition>,
-) -> Result<Vec<(TopicPartition, Refused)>, OperationError> {
+) -> Result<Vec<(TopicPartition, ApiError)>, OperationError> {
     let plans = match session.client().plan_elections(partitions).await {
         Err(Error::Unsupported) => return Ok(Vec::new()),
         result => result.map_err(session.context("comparing the replicas"))?,

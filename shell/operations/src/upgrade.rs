@@ -4,7 +4,7 @@ use crate::error::OperationError;
 use crate::session::{AdminSession, all};
 pub use metadata::upgrade::is_vltava;
 use std::collections::BTreeMap;
-use vltava_client::{Features, NodeId, Registered};
+use vltava_client::{Features, NodeId, RegisteredBroker};
 
 pub const FEATURE: &str = "vltava.version";
 
@@ -35,7 +35,7 @@ impl Levels {
 impl Status {
     pub async fn read(session: &dyn AdminSession) -> Result<Status, OperationError> {
         let roster = session.request("listing the brokers", session.client().describe_cluster()).await?;
-        let describe = async |registered: &Registered| match registered.is_fenced {
+        let describe = async |registered: &RegisteredBroker| match registered.is_fenced {
             true => None,
             false => session.with_short_timeout(session.client().broker_features(registered.broker.node)).await.ok(),
         };

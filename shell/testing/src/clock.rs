@@ -50,12 +50,6 @@ impl Clock {
         self.state.send_modify(|state| state.paused_at = Some(state.elapsed(self.origin)));
     }
 
-    /// An alias of [`Clock::pause`].
-    #[deprecated(note = "renamed to `pause`")]
-    pub fn stand(&self) {
-        self.pause();
-    }
-
     /// Resumes a paused clock. If it has fallen behind real time, it catches up.
     pub fn resume(&self) {
         self.state.send_modify(|state| {
@@ -63,12 +57,6 @@ impl Clock {
                 state.added = at.saturating_sub(self.origin.elapsed());
             }
         });
-    }
-
-    /// An alias of [`Clock::resume`].
-    #[deprecated(note = "renamed to `resume`")]
-    pub fn go(&self) {
-        self.resume();
     }
 
     pub(crate) fn watch(&self) -> watch::Receiver<State> {

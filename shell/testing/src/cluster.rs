@@ -48,12 +48,6 @@ impl TestCluster {
         }
     }
 
-    /// An alias of [`TestCluster::wait_until_ready`].
-    #[deprecated(note = "renamed to `wait_until_ready`")]
-    pub fn wait_until_whole(&self) {
-        self.wait_until_ready();
-    }
-
     /// Returns the addresses of all brokers, for `bootstrap.servers`.
     #[must_use]
     pub fn bootstrap_servers(&self) -> String {

@@ -64,13 +64,6 @@ impl Options {
         self
     }
 
-    /// An alias of [`Options::paused_clock`].
-    #[deprecated(note = "renamed to `paused_clock`")]
-    #[must_use]
-    pub fn standing_clock(self) -> Options {
-        self.paused_clock()
-    }
-
     /// Starts the broker.
     ///
     /// # Panics

@@ -48,12 +48,6 @@ impl Network {
         self.state.send_modify(|state| state.disconnects += 1);
     }
 
-    /// An alias of [`Network::disconnect_all`].
-    #[deprecated(note = "renamed to `disconnect_all`")]
-    pub fn hang_up(&self) {
-        self.disconnect_all();
-    }
-
     pub(crate) fn refuses(&self) -> bool {
         self.state.borrow().refuses
     }

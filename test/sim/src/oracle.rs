@@ -3,7 +3,7 @@
 //! Tracks record values, acknowledgements, high watermarks, group assignments and committed offsets. Never inspects a
 //! broker.
 
-use client::{Consumed, ConsumedRecord, TopicPartition};
+use client::{ConsumedRecord, PartitionRecords, TopicPartition};
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::Hasher;
 use types::{FixedHasher, Instant, LeaderEpoch, NodeId, Offset, PartitionIndex, Text, Timestamp, TopicId};
@@ -409,7 +409,7 @@ impl Oracle {
     }
 
     /// Checks the result of a poll. `from` is the consumer's previous position, if known.
-    pub fn consumed(&mut self, now: Instant, from: Option<Offset>, consumed: &Consumed) {
+    pub fn consumed(&mut self, now: Instant, from: Option<Offset>, consumed: &PartitionRecords) {
         let nature = self.nature(&consumed.spot.0);
         let first = consumed.records.first().map_or(consumed.position, |record| record.offset);
         // If old records are deleted, a consumer may be reset to the log start offset, which a new leader may lower again (F11).

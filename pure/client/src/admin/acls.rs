@@ -1,6 +1,6 @@
 //! ACL types, and the requests that describe, create and delete ACLs.
 
-use super::request::{AdminRequest, Refused};
+use super::request::{AdminRequest, ApiError};
 use types::Text;
 pub use types::acl::{AclOperation, AclPattern, AclPermission, AclResource};
 use wire::create_acls_request::AclCreation;
@@ -102,20 +102,20 @@ impl AdminRequest for DescribeAcls {
         .into()
     }
 
-    fn read(&self, response: Response) -> Result<Vec<Acl>, Refused> {
-        let Response::DescribeAcls(response) = response else { return Err(Refused::foreign()) };
-        Refused::check(response.error_code, response.error_message.as_ref())?;
+    fn read(&self, response: Response) -> Result<Vec<Acl>, ApiError> {
+        let Response::DescribeAcls(response) = response else { return Err(ApiError::foreign()) };
+        ApiError::check(response.error_code, response.error_message.as_ref())?;
         let mut acls = Vec::new();
         for resource in &response.resources {
             for acl in &resource.acls {
                 acls.push(Acl {
-                    resource: AclResource::from_code(resource.resource_type).ok_or_else(Refused::foreign)?,
+                    resource: AclResource::from_code(resource.resource_type).ok_or_else(ApiError::foreign)?,
                     name: resource.resource_name.detached(),
-                    pattern: AclPattern::from_code(resource.pattern_type).ok_or_else(Refused::foreign)?,
+                    pattern: AclPattern::from_code(resource.pattern_type).ok_or_else(ApiError::foreign)?,
                     principal: acl.principal.detached(),
                     host: acl.host.detached(),
-                    operation: AclOperation::from_code(acl.operation).ok_or_else(Refused::foreign)?,
-                    permission: AclPermission::from_code(acl.permission_type).ok_or_else(Refused::foreign)?,
+                    operation: AclOperation::from_code(acl.operation).ok_or_else(ApiError::foreign)?,
+                    permission: AclPermission::from_code(acl.permission_type).ok_or_else(ApiError::foreign)?,
                 });
             }
         }
@@ -145,10 +145,10 @@ impl AdminRequest for CreateAcls {
         CreateAclsRequest { creations: self.0.iter().map(creation).collect(), ..Default::default() }.into()
     }
 
-    fn read(&self, response: Response) -> Result<(), Refused> {
-        let Response::CreateAcls(response) = response else { return Err(Refused::foreign()) };
+    fn read(&self, response: Response) -> Result<(), ApiError> {
+        let Response::CreateAcls(response) = response else { return Err(ApiError::foreign()) };
         let mut results = response.results.iter();
-        results.try_for_each(|result| Refused::check(result.error_code, result.error_message.as_ref()))
+        results.try_for_each(|result| ApiError::check(result.error_code, result.error_message.as_ref()))
     }
 }
 
@@ -173,21 +173,21 @@ impl AdminRequest for DeleteAcls {
         DeleteAclsRequest { filters: self.0.iter().map(filter).collect(), ..Default::default() }.into()
     }
 
-    fn read(&self, response: Response) -> Result<Vec<Acl>, Refused> {
-        let Response::DeleteAcls(response) = response else { return Err(Refused::foreign()) };
+    fn read(&self, response: Response) -> Result<Vec<Acl>, ApiError> {
+        let Response::DeleteAcls(response) = response else { return Err(ApiError::foreign()) };
         let mut acls = Vec::new();
         for result in &response.filter_results {
-            Refused::check(result.error_code, result.error_message.as_ref())?;
+            ApiError::check(result.error_code, result.error_message.as_ref())?;
             for acl in &result.matching_acls {
-                Refused::check(acl.error_code, acl.error_message.as_ref())?;
+                ApiError::check(acl.error_code, acl.error_message.as_ref())?;
                 acls.push(Acl {
-                    resource: AclResource::from_code(acl.resource_type).ok_or_else(Refused::foreign)?,
+                    resource: AclResource::from_code(acl.resource_type).ok_or_else(ApiError::foreign)?,
                     name: acl.resource_name.detached(),
-                    pattern: AclPattern::from_code(acl.pattern_type).ok_or_else(Refused::foreign)?,
+                    pattern: AclPattern::from_code(acl.pattern_type).ok_or_else(ApiError::foreign)?,
                     principal: acl.principal.detached(),
                     host: acl.host.detached(),
-                    operation: AclOperation::from_code(acl.operation).ok_or_else(Refused::foreign)?,
-                    permission: AclPermission::from_code(acl.permission_type).ok_or_else(Refused::foreign)?,
+                    operation: AclOperation::from_code(acl.operation).ok_or_else(ApiError::foreign)?,
+                    permission: AclPermission::from_code(acl.permission_type).ok_or_else(ApiError::foreign)?,
                 });
             }
         }

@@ -1,7 +1,7 @@
 //! The API versions that a broker supports, beside those of this client.
 
 use super::brokers::{DescribeFeatures, Features};
-use super::request::{AdminRequest, Refused};
+use super::request::{AdminRequest, ApiError};
 use crate::connection::api_versions_request;
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
@@ -28,9 +28,9 @@ impl AdminRequest for DescribeApiVersions {
         DescribeFeatures.request()
     }
 
-    fn read(&self, response: Response) -> Result<Self::Answer, Refused> {
-        let Response::ApiVersions(response) = response else { return Err(Refused::foreign()) };
-        Refused::check(response.error_code, None)?;
+    fn read(&self, response: Response) -> Result<Self::Answer, ApiError> {
+        let Response::ApiVersions(response) = response else { return Err(ApiError::foreign()) };
+        ApiError::check(response.error_code, None)?;
         let support = |number, broker| {
             let client = ApiKey::from_number(number).map(|key| (key.name(), key.versions()));
             (number, ApiSupport { client, broker })
@@ -66,10 +66,10 @@ impl AdminRequest for DescribeNode {
         ApiVersionsRequest { unknown_tagged_fields: own_apis::request(), ..api_versions_request() }.into()
     }
 
-    fn read(&self, response: Response) -> Result<NodeVersions, Refused> {
+    fn read(&self, response: Response) -> Result<NodeVersions, ApiError> {
         /// Only a ZooKeeper controller sends this request.
         const LEADER_AND_ISR: i16 = 4;
-        let Response::ApiVersions(versions) = &response else { return Err(Refused::foreign()) };
+        let Response::ApiVersions(versions) = &response else { return Err(ApiError::foreign()) };
         let lists_own_apis = own_apis::read(&versions.unknown_tagged_fields).next().is_some();
         Ok(NodeVersions {
             is_zookeeper_broker: versions.api_keys.iter().any(|api| api.api_key == LEADER_AND_ISR),

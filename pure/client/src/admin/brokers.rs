@@ -1,6 +1,6 @@
 //! Requests for broker registrations, log directories and feature levels.
 
-use super::request::{AdminRequest, Refused, done, indexes_by_topic, to_topic_partition};
+use super::request::{AdminRequest, ApiError, done, indexes_by_topic, to_topic_partition};
 use crate::TopicPartition;
 use crate::connection::api_versions_request;
 use crate::metadata::Broker;
@@ -24,12 +24,12 @@ pub struct ClusterDescription {
     /// The broker for controller requests. With KRaft, this can be any broker, which forwards them.
     pub controller: Option<NodeId>,
     /// The brokers, sorted by id.
-    pub brokers: Vec<Registered>,
+    pub brokers: Vec<RegisteredBroker>,
 }
 
 /// A registered broker.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Registered {
+pub struct RegisteredBroker {
     /// Its id, address and rack.
     pub broker: Broker,
     /// Whether it is fenced, because it missed heartbeats or is catching up. A fenced broker leads no partitions.
@@ -43,10 +43,10 @@ impl AdminRequest for DescribeCluster {
         DescribeClusterRequest { include_fenced_brokers: true, ..Default::default() }.into()
     }
 
-    fn read(&self, response: Response) -> Result<ClusterDescription, Refused> {
-        let Response::DescribeCluster(response) = response else { return Err(Refused::foreign()) };
-        Refused::check(response.error_code, response.error_message.as_ref())?;
-        let registered = |known: &wire::describe_cluster_response::DescribeClusterBroker| Registered {
+    fn read(&self, response: Response) -> Result<ClusterDescription, ApiError> {
+        let Response::DescribeCluster(response) = response else { return Err(ApiError::foreign()) };
+        ApiError::check(response.error_code, response.error_message.as_ref())?;
+        let registered = |known: &wire::describe_cluster_response::DescribeClusterBroker| RegisteredBroker {
             broker: Broker {
                 node: NodeId(known.broker_id),
                 host: known.host.to_string(),
@@ -55,7 +55,7 @@ impl AdminRequest for DescribeCluster {
             },
             is_fenced: known.is_fenced,
         };
-        let mut brokers: Vec<Registered> = response.brokers.iter().map(registered).collect();
+        let mut brokers: Vec<RegisteredBroker> = response.brokers.iter().map(registered).collect();
         brokers.sort_by_key(|registered| registered.broker.node);
         Ok(ClusterDescription {
             cluster_id: response.cluster_id.detached(),
@@ -88,7 +88,7 @@ pub struct LogDir {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ReplicaSize {
     /// The topic and partition.
-    pub spot: TopicPartition,
+    pub partition: TopicPartition,
     /// The size of its log segments.
     pub size_bytes: u64,
     /// How far it is behind the high watermark or, for a future replica, the current replica.
@@ -106,9 +106,9 @@ impl AdminRequest for DescribeLogDirs {
         DescribeLogDirsRequest { topics, ..Default::default() }.into()
     }
 
-    fn read(&self, response: Response) -> Result<Vec<LogDir>, Refused> {
-        let Response::DescribeLogDirs(response) = response else { return Err(Refused::foreign()) };
-        Refused::check(response.error_code, None)?;
+    fn read(&self, response: Response) -> Result<Vec<LogDir>, ApiError> {
+        let Response::DescribeLogDirs(response) = response else { return Err(ApiError::foreign()) };
+        ApiError::check(response.error_code, None)?;
         let dir = |dir: &wire::describe_log_dirs_response::DescribeLogDirsResult| LogDir {
             path: dir.log_dir.to_string(),
             error: dir.error_code,
@@ -131,9 +131,9 @@ impl AdminRequest for DescribeCordons {
         DescribeLogDirs(Some(Vec::new())).request()
     }
 
-    fn read(&self, response: Response) -> Result<Vec<(String, bool)>, Refused> {
-        let Response::DescribeLogDirs(response) = response else { return Err(Refused::foreign()) };
-        Refused::check(response.error_code, None)?;
+    fn read(&self, response: Response) -> Result<Vec<(String, bool)>, ApiError> {
+        let Response::DescribeLogDirs(response) = response else { return Err(ApiError::foreign()) };
+        ApiError::check(response.error_code, None)?;
         let online = response.results.iter().filter(|dir| dir.error_code.is_ok());
         Ok(online.map(|dir| (dir.log_dir.to_string(), dir.is_cordoned)).collect())
     }
@@ -141,7 +141,7 @@ impl AdminRequest for DescribeCordons {
 
 fn replicas(topic: &wire::describe_log_dirs_response::DescribeLogDirsTopic) -> impl Iterator<Item = ReplicaSize> {
     topic.partitions.iter().map(|known| ReplicaSize {
-        spot: to_topic_partition(&topic.name, known.partition_index),
+        partition: to_topic_partition(&topic.name, known.partition_index),
         size_bytes: u64::try_from(known.partition_size).unwrap_or(0),
         offset_lag: known.offset_lag,
         is_future: known.is_future_key,
@@ -177,9 +177,9 @@ impl AdminRequest for DescribeFeatures {
         api_versions_request().into()
     }
 
-    fn read(&self, response: Response) -> Result<Features, Refused> {
-        let Response::ApiVersions(response) = response else { return Err(Refused::foreign()) };
-        Refused::check(response.error_code, None)?;
+    fn read(&self, response: Response) -> Result<Features, ApiError> {
+        let Response::ApiVersions(response) = response else { return Err(ApiError::foreign()) };
+        ApiError::check(response.error_code, None)?;
         let mut features: BTreeMap<String, Feature> = BTreeMap::new();
         for known in &response.supported_features {
             let supported = (known.min_version, known.max_version);
@@ -237,11 +237,11 @@ impl AdminRequest for UpdateFeatures {
             .into()
     }
 
-    fn read(&self, response: Response) -> Result<(), Refused> {
-        let Response::UpdateFeatures(response) = response else { return Err(Refused::foreign()) };
-        Refused::check(response.error_code, response.error_message.as_ref())?;
+    fn read(&self, response: Response) -> Result<(), ApiError> {
+        let Response::UpdateFeatures(response) = response else { return Err(ApiError::foreign()) };
+        ApiError::check(response.error_code, response.error_message.as_ref())?;
         let mut results = response.results.iter();
-        results.try_for_each(|known| Refused::check(known.error_code, known.error_message.as_ref()))
+        results.try_for_each(|known| ApiError::check(known.error_code, known.error_message.as_ref()))
     }
 }
 

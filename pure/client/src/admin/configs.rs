@@ -1,6 +1,6 @@
 //! Requests that describe and alter the configuration of topics, brokers and groups.
 
-use super::request::{AdminRequest, Refused, done};
+use super::request::{AdminRequest, ApiError, done};
 use types::{NodeId, Text};
 use wire::describe_configs_request::DescribeConfigsResource;
 use wire::incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig};
@@ -8,7 +8,7 @@ use wire::{DescribeConfigsRequest, IncrementalAlterConfigsRequest, ListConfigRes
 
 /// A resource that has a configuration.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Resource {
+pub enum ConfigResource {
     /// A topic, by name.
     Topic(Text),
     /// A broker, by node id. An empty name selects the cluster-wide defaults.
@@ -21,30 +21,30 @@ pub enum Resource {
     Group(Text),
 }
 
-impl Resource {
+impl ConfigResource {
     /// The configuration of one broker.
     #[must_use]
-    pub fn broker(node: NodeId) -> Resource {
-        Resource::Broker(node.to_string().into())
+    pub fn broker(node: NodeId) -> ConfigResource {
+        ConfigResource::Broker(node.to_string().into())
     }
 
     fn on_wire(&self) -> (i8, Text) {
         match self {
-            Resource::Topic(name) => (2, name.clone()),
-            Resource::Broker(name) => (4, name.clone()),
-            Resource::BrokerLogger(name) => (8, name.clone()),
-            Resource::ClientMetrics(name) => (16, name.clone()),
-            Resource::Group(name) => (32, name.clone()),
+            ConfigResource::Topic(name) => (2, name.clone()),
+            ConfigResource::Broker(name) => (4, name.clone()),
+            ConfigResource::BrokerLogger(name) => (8, name.clone()),
+            ConfigResource::ClientMetrics(name) => (16, name.clone()),
+            ConfigResource::Group(name) => (32, name.clone()),
         }
     }
 
-    fn from_wire(kind: i8, name: Text) -> Option<Resource> {
+    fn from_wire(kind: i8, name: Text) -> Option<ConfigResource> {
         let make = match kind {
-            2 => Resource::Topic,
-            4 => Resource::Broker,
-            8 => Resource::BrokerLogger,
-            16 => Resource::ClientMetrics,
-            32 => Resource::Group,
+            2 => ConfigResource::Topic,
+            4 => ConfigResource::Broker,
+            8 => ConfigResource::BrokerLogger,
+            16 => ConfigResource::ClientMetrics,
+            32 => ConfigResource::Group,
             _ => return None,
         };
         Some(make(name))
@@ -56,18 +56,18 @@ impl Resource {
 pub struct ListConfigResources;
 
 impl AdminRequest for ListConfigResources {
-    type Answer = Vec<Resource>;
+    type Answer = Vec<ConfigResource>;
 
     fn request(&self) -> Request {
         ListConfigResourcesRequest::default().into()
     }
 
-    fn read(&self, response: Response) -> Result<Vec<Resource>, Refused> {
-        let Response::ListConfigResources(response) = response else { return Err(Refused::foreign()) };
-        Refused::check(response.error_code, None)?;
+    fn read(&self, response: Response) -> Result<Vec<ConfigResource>, ApiError> {
+        let Response::ListConfigResources(response) = response else { return Err(ApiError::foreign()) };
+        ApiError::check(response.error_code, None)?;
         let known = response.config_resources.iter();
-        let mut resources: Vec<Resource> = known
-            .filter_map(|known| Resource::from_wire(known.resource_type, known.resource_name.detached()))
+        let mut resources: Vec<ConfigResource> = known
+            .filter_map(|known| ConfigResource::from_wire(known.resource_type, known.resource_name.detached()))
             .collect();
         resources.sort();
         Ok(resources)
@@ -99,7 +99,7 @@ pub enum ConfigSource {
 
 /// One entry of a resource's configuration.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Config {
+pub struct ConfigEntry {
     /// The setting's name.
     pub name: String,
     /// The effective value, or `None` if it is sensitive or unset.
@@ -116,19 +116,19 @@ pub struct Config {
     pub documentation: Option<String>,
 }
 
-impl Config {
+impl ConfigEntry {
     /// Returns the value of the named setting, or `None` if it is missing, sensitive or unset.
     #[must_use]
-    pub fn value_of<'a>(configs: &'a [Config], name: &str) -> Option<&'a str> {
+    pub fn value_of<'a>(configs: &'a [ConfigEntry], name: &str) -> Option<&'a str> {
         configs.iter().find(|config| config.name == name)?.value.as_deref()
     }
 }
 
 #[derive(Clone, Debug)]
-pub struct DescribeConfigs(pub Resource);
+pub struct DescribeConfigs(pub ConfigResource);
 
 impl AdminRequest for DescribeConfigs {
-    type Answer = Vec<Config>;
+    type Answer = Vec<ConfigEntry>;
 
     fn request(&self) -> Request {
         let (resource_type, resource_name) = self.0.on_wire();
@@ -139,9 +139,9 @@ impl AdminRequest for DescribeConfigs {
             .into()
     }
 
-    fn read(&self, response: Response) -> Result<Vec<Config>, Refused> {
-        let Response::DescribeConfigs(response) = response else { return Err(Refused::foreign()) };
-        configs(response.results.first().ok_or_else(Refused::foreign)?)
+    fn read(&self, response: Response) -> Result<Vec<ConfigEntry>, ApiError> {
+        let Response::DescribeConfigs(response) = response else { return Err(ApiError::foreign()) };
+        configs(response.results.first().ok_or_else(ApiError::foreign)?)
     }
 }
 
@@ -153,29 +153,29 @@ pub struct DescribeTopicConfigs {
 }
 
 impl AdminRequest for DescribeTopicConfigs {
-    type Answer = Vec<(Text, Result<Vec<Config>, Refused>)>;
+    type Answer = Vec<(Text, Result<Vec<ConfigEntry>, ApiError>)>;
 
     fn request(&self) -> Request {
         let resource = |topic: &Text| {
-            let (resource_type, resource_name) = Resource::Topic(topic.clone()).on_wire();
+            let (resource_type, resource_name) = ConfigResource::Topic(topic.clone()).on_wire();
             let configuration_keys = Some(self.names.clone());
             DescribeConfigsResource { resource_type, resource_name, configuration_keys, ..Default::default() }
         };
         DescribeConfigsRequest { resources: self.topics.iter().map(resource).collect(), ..Default::default() }.into()
     }
 
-    fn read(&self, response: Response) -> Result<Self::Answer, Refused> {
-        let Response::DescribeConfigs(response) = response else { return Err(Refused::foreign()) };
+    fn read(&self, response: Response) -> Result<Self::Answer, ApiError> {
+        let Response::DescribeConfigs(response) = response else { return Err(ApiError::foreign()) };
         Ok(response.results.iter().map(|result| (result.resource_name.detached(), configs(result))).collect())
     }
 }
 
-fn configs(result: &wire::describe_configs_response::DescribeConfigsResult) -> Result<Vec<Config>, Refused> {
-    Refused::check(result.error_code, result.error_message.as_ref())?;
+fn configs(result: &wire::describe_configs_response::DescribeConfigsResult) -> Result<Vec<ConfigEntry>, ApiError> {
+    ApiError::check(result.error_code, result.error_message.as_ref())?;
     let synonym = |known: &wire::describe_configs_response::DescribeConfigsSynonym| {
         (known.name.to_string(), known.value.as_ref().map(Text::to_string), source(known.source))
     };
-    let config = |known: &wire::describe_configs_response::DescribeConfigsResourceResult| Config {
+    let config = |known: &wire::describe_configs_response::DescribeConfigsResourceResult| ConfigEntry {
         name: known.name.to_string(),
         value: known.value.as_ref().map(Text::to_string),
         source: source(known.config_source),
@@ -184,7 +184,7 @@ fn configs(result: &wire::describe_configs_response::DescribeConfigsResult) -> R
         synonyms: known.synonyms.iter().map(synonym).collect(),
         documentation: known.documentation.as_ref().map(Text::to_string),
     };
-    let mut configs: Vec<Config> = result.configs.iter().map(config).collect();
+    let mut configs: Vec<ConfigEntry> = result.configs.iter().map(config).collect();
     configs.sort_by(|one, other| one.name.cmp(&other.name));
     Ok(configs)
 }
@@ -219,7 +219,7 @@ pub enum ConfigChange {
 /// Changes the listed configs and keeps the others (KIP-339).
 #[derive(Clone, Debug)]
 pub struct AlterConfigs {
-    pub resource: Resource,
+    pub resource: ConfigResource,
     pub changes: Vec<(Text, ConfigChange)>,
     /// Validates the request without applying it.
     pub validate_only: bool,

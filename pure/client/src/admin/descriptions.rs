@@ -1,7 +1,7 @@
 //! Requests that describe a group of any type, with its epochs, assignments and tasks.
 
 use super::groups::{DescribeConsumerGroup, DescribeGroup, GroupMember, ListedGroup};
-use super::request::{AdminRequest, Refused, topic_partitions};
+use super::request::{AdminRequest, ApiError, topic_partitions};
 use crate::TopicPartition;
 use std::collections::{BTreeMap, BTreeSet};
 use types::{ErrorCode, PartitionIndex, Text};
@@ -172,7 +172,7 @@ impl AdminRequest for DescribeGroupOfType {
         }
     }
 
-    fn read(&self, response: Response) -> Result<GroupDescription, Refused> {
+    fn read(&self, response: Response) -> Result<GroupDescription, ApiError> {
         match response {
             Response::ConsumerGroupDescribe(response) => consumer_group(only(&response.groups)?),
             Response::ShareGroupDescribe(response) => share_group(only(&response.groups)?),
@@ -182,8 +182,8 @@ impl AdminRequest for DescribeGroupOfType {
     }
 }
 
-fn only<T>(groups: &[T]) -> Result<&T, Refused> {
-    groups.first().ok_or_else(Refused::foreign)
+fn only<T>(groups: &[T]) -> Result<&T, ApiError> {
+    groups.first().ok_or_else(ApiError::foreign)
 }
 
 /// The fields that the responses of the three newer types have in common.
@@ -212,11 +212,11 @@ macro_rules! described {
     };
 }
 
-fn classic_group(id: &Text, response: Response) -> Result<GroupDescription, Refused> {
+fn classic_group(id: &Text, response: Response) -> Result<GroupDescription, ApiError> {
     let group = DescribeGroup(id.clone()).read(response)?;
     // Before DescribeGroups version 6, this state stands for the error.
     if group.state == "Dead" {
-        return Err(Refused { code: ErrorCode::GROUP_ID_NOT_FOUND, message: None });
+        return Err(ApiError { code: ErrorCode::GROUP_ID_NOT_FOUND, message: None });
     }
     let member = |GroupMember { id, instance_id, client_id, host, assignment }| MemberDescription {
         id,
@@ -236,8 +236,8 @@ fn classic_group(id: &Text, response: Response) -> Result<GroupDescription, Refu
     })
 }
 
-fn consumer_group(group: &consumer::DescribedGroup) -> Result<GroupDescription, Refused> {
-    Refused::check(group.error_code, group.error_message.as_ref())?;
+fn consumer_group(group: &consumer::DescribedGroup) -> Result<GroupDescription, ApiError> {
+    ApiError::check(group.error_code, group.error_message.as_ref())?;
     let assigned = |assignment: &consumer::Assignment| {
         partitions(assignment.topic_partitions.iter().map(|topic| (&topic.topic_name, &topic.partitions)))
     };
@@ -253,8 +253,8 @@ fn consumer_group(group: &consumer::DescribedGroup) -> Result<GroupDescription, 
     Ok(GroupDescription { assignor: group.assignor_name.to_string(), ..described!(group, Consumer, member) })
 }
 
-fn share_group(group: &share::DescribedGroup) -> Result<GroupDescription, Refused> {
-    Refused::check(group.error_code, group.error_message.as_ref())?;
+fn share_group(group: &share::DescribedGroup) -> Result<GroupDescription, ApiError> {
+    ApiError::check(group.error_code, group.error_message.as_ref())?;
     let member = |member: &share::Member| MemberDescription {
         subscribed_topics: member.subscribed_topic_names.iter().map(Text::to_string).collect(),
         assignment: partitions(
@@ -265,8 +265,8 @@ fn share_group(group: &share::DescribedGroup) -> Result<GroupDescription, Refuse
     Ok(GroupDescription { assignor: group.assignor_name.to_string(), ..described!(group, Share, member) })
 }
 
-fn streams_group(group: &streams::DescribedGroup) -> Result<GroupDescription, Refused> {
-    Refused::check(group.error_code, group.error_message.as_ref())?;
+fn streams_group(group: &streams::DescribedGroup) -> Result<GroupDescription, ApiError> {
+    ApiError::check(group.error_code, group.error_message.as_ref())?;
     let topology = group.topology.as_ref().map(|topology| Topology {
         epoch: topology.epoch,
         subtopologies: topology.subtopologies.iter().flatten().map(subtopology).collect(),

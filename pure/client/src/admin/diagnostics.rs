@@ -1,6 +1,6 @@
 //! Vltava's own request for a node's part of a bug report.
 
-use super::request::{AdminRequest, Refused};
+use super::request::{AdminRequest, ApiError};
 use types::NodeId;
 use wire::{DescribeDiagnosticsRequest, Request, Response};
 
@@ -37,9 +37,9 @@ impl AdminRequest for DescribeDiagnostics {
         DescribeDiagnosticsRequest { node_id: self.0.map_or(-1, |node| node.0), ..Default::default() }.into()
     }
 
-    fn read(&self, response: Response) -> Result<NodeDiagnostics, Refused> {
-        let Response::DescribeDiagnostics(response) = response else { return Err(Refused::foreign()) };
-        Refused::check(response.error_code, response.error_message.as_ref())?;
+    fn read(&self, response: Response) -> Result<NodeDiagnostics, ApiError> {
+        let Response::DescribeDiagnostics(response) = response else { return Err(ApiError::foreign()) };
+        ApiError::check(response.error_code, response.error_message.as_ref())?;
         let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
         Ok(NodeDiagnostics {
             cluster_id: response.cluster_id.to_string(),

@@ -1,6 +1,6 @@
 //! A Fetch request that returns one partition's batches unparsed, including the control batches that a consumer hides.
 
-use super::request::{AdminRequest, Refused};
+use super::request::{AdminRequest, ApiError};
 use crate::TopicPartition;
 use bytes::Bytes;
 use types::{LeaderEpoch, Offset, TopicId};
@@ -37,7 +37,7 @@ impl AdminRequest for FetchBatches {
         FetchRequest { max_wait_ms: WAIT_MS, min_bytes: 1, topics, ..Default::default() }.into()
     }
 
-    fn read(&self, response: Response) -> Result<Bytes, Refused> {
+    fn read(&self, response: Response) -> Result<Bytes, ApiError> {
         match only_partition(response)?.records {
             Some(Records::Bytes(bytes)) => Ok(bytes),
             Some(Records::External { .. }) | None => Ok(Bytes::new()),
@@ -46,11 +46,11 @@ impl AdminRequest for FetchBatches {
 }
 
 /// The data of the one partition that was fetched.
-pub(super) fn only_partition(response: Response) -> Result<PartitionData, Refused> {
-    let Response::Fetch(response) = response else { return Err(Refused::foreign()) };
-    Refused::check(response.error_code, None)?;
+pub(super) fn only_partition(response: Response) -> Result<PartitionData, ApiError> {
+    let Response::Fetch(response) = response else { return Err(ApiError::foreign()) };
+    ApiError::check(response.error_code, None)?;
     // A throttled response has no partitions.
     let partition = response.responses.into_iter().flat_map(|topic| topic.partitions).next().unwrap_or_default();
-    Refused::check(partition.error_code, None)?;
+    ApiError::check(partition.error_code, None)?;
     Ok(partition)
 }

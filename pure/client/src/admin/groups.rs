@@ -1,6 +1,6 @@
 //! Requests that find coordinators, list, describe and delete groups, and remove members.
 
-use super::request::{AdminRequest, Refused, topic_partitions};
+use super::request::{AdminRequest, ApiError, topic_partitions};
 use crate::TopicPartition;
 use crate::consumer::decode_assignment;
 use types::{ErrorCode, NodeId, Text};
@@ -23,17 +23,17 @@ impl AdminRequest for FindCoordinator {
         FindCoordinatorRequest { key, key_type: 0, coordinator_keys, ..Default::default() }.into()
     }
 
-    fn read(&self, response: Response) -> Result<NodeId, Refused> {
-        let Response::FindCoordinator(response) = response else { return Err(Refused::foreign()) };
+    fn read(&self, response: Response) -> Result<NodeId, ApiError> {
+        let Response::FindCoordinator(response) = response else { return Err(ApiError::foreign()) };
         coordinator(&response)
     }
 }
 
 /// Reads the coordinator from a response for one key, in any version.
-pub(crate) fn coordinator(response: &FindCoordinatorResponse) -> Result<NodeId, Refused> {
-    Refused::check(response.error_code, response.error_message.as_ref())?;
+pub(crate) fn coordinator(response: &FindCoordinatorResponse) -> Result<NodeId, ApiError> {
+    ApiError::check(response.error_code, response.error_message.as_ref())?;
     let Some(found) = response.coordinators.first() else { return Ok(NodeId(response.node_id)) };
-    Refused::check(found.error_code, found.error_message.as_ref())?;
+    ApiError::check(found.error_code, found.error_message.as_ref())?;
     Ok(NodeId(found.node_id))
 }
 
@@ -61,9 +61,9 @@ impl AdminRequest for ListGroups {
         ListGroupsRequest::default().into()
     }
 
-    fn read(&self, response: Response) -> Result<Vec<ListedGroup>, Refused> {
-        let Response::ListGroups(response) = response else { return Err(Refused::foreign()) };
-        Refused::check(response.error_code, None)?;
+    fn read(&self, response: Response) -> Result<Vec<ListedGroup>, ApiError> {
+        let Response::ListGroups(response) = response else { return Err(ApiError::foreign()) };
+        ApiError::check(response.error_code, None)?;
         let group = |known: &wire::list_groups_response::ListedGroup| ListedGroup {
             id: known.group_id.to_string(),
             state: known.group_state.to_string(),
@@ -115,10 +115,10 @@ impl AdminRequest for DescribeGroup {
         DescribeGroupsRequest { groups: vec![self.0.clone()], ..Default::default() }.into()
     }
 
-    fn read(&self, response: Response) -> Result<Group, Refused> {
-        let Response::DescribeGroups(response) = response else { return Err(Refused::foreign()) };
-        let group = response.groups.first().ok_or_else(Refused::foreign)?;
-        Refused::check(group.error_code, group.error_message.as_ref())?;
+    fn read(&self, response: Response) -> Result<Group, ApiError> {
+        let Response::DescribeGroups(response) = response else { return Err(ApiError::foreign()) };
+        let group = response.groups.first().ok_or_else(ApiError::foreign)?;
+        ApiError::check(group.error_code, group.error_message.as_ref())?;
         let member = |known: &wire::describe_groups_response::DescribedGroupMember| GroupMember {
             id: known.member_id.to_string(),
             instance_id: known.group_instance_id.as_ref().map(Text::to_string),
@@ -147,10 +147,10 @@ impl AdminRequest for DescribeConsumerGroup {
         ConsumerGroupDescribeRequest { group_ids: vec![self.0.clone()], ..Default::default() }.into()
     }
 
-    fn read(&self, response: Response) -> Result<Group, Refused> {
-        let Response::ConsumerGroupDescribe(response) = response else { return Err(Refused::foreign()) };
-        let group = response.groups.first().ok_or_else(Refused::foreign)?;
-        Refused::check(group.error_code, group.error_message.as_ref())?;
+    fn read(&self, response: Response) -> Result<Group, ApiError> {
+        let Response::ConsumerGroupDescribe(response) = response else { return Err(ApiError::foreign()) };
+        let group = response.groups.first().ok_or_else(ApiError::foreign)?;
+        ApiError::check(group.error_code, group.error_message.as_ref())?;
         let assigned = |assignment: &wire::consumer_group_describe_response::Assignment| {
             topic_partitions(assignment.topic_partitions.iter().map(|it| (&it.topic_name, &it.partitions))).collect()
         };
@@ -181,7 +181,7 @@ pub struct RemoveMembers {
 
 impl AdminRequest for RemoveMembers {
     /// The members that could not be removed.
-    type Answer = Vec<(String, Refused)>;
+    type Answer = Vec<(String, ApiError)>;
 
     fn request(&self) -> Request {
         let member = |(member_id, group_instance_id): &(Text, Option<Text>)| MemberIdentity {
@@ -196,12 +196,12 @@ impl AdminRequest for RemoveMembers {
         LeaveGroupRequest { group_id: self.group.clone(), member_id, members, ..Default::default() }.into()
     }
 
-    fn read(&self, response: Response) -> Result<Self::Answer, Refused> {
-        let Response::LeaveGroup(response) = response else { return Err(Refused::foreign()) };
-        Refused::check(response.error_code, None)?;
+    fn read(&self, response: Response) -> Result<Self::Answer, ApiError> {
+        let Response::LeaveGroup(response) = response else { return Err(ApiError::foreign()) };
+        ApiError::check(response.error_code, None)?;
         let failed = response.members.iter().filter_map(|known| {
             let name = known.group_instance_id.as_ref().unwrap_or(&known.member_id).to_string();
-            Some((name, Refused::check(known.error_code, None).err()?))
+            Some((name, ApiError::check(known.error_code, None).err()?))
         });
         Ok(failed.collect())
     }
@@ -218,9 +218,9 @@ impl AdminRequest for DeleteGroup {
         DeleteGroupsRequest { groups_names: vec![self.0.clone()], ..Default::default() }.into()
     }
 
-    fn read(&self, response: Response) -> Result<(), Refused> {
-        let Response::DeleteGroups(response) = response else { return Err(Refused::foreign()) };
+    fn read(&self, response: Response) -> Result<(), ApiError> {
+        let Response::DeleteGroups(response) = response else { return Err(ApiError::foreign()) };
         let code = response.results.first().map_or(ErrorCode::UNKNOWN_SERVER_ERROR, |result| result.error_code);
-        Refused::check(code, None)
+        ApiError::check(code, None)
     }
 }

@@ -1,7 +1,7 @@
 //! Vltava's own requests for the conditions of nodes, and for reserving a node's stop.
 
 use super::StopReason;
-use super::request::{AdminRequest, Refused};
+use super::request::{AdminRequest, ApiError};
 use types::NodeId;
 use wire::{AlterMaintenanceRequest, DescribeHealthRequest, Request, Response};
 
@@ -30,9 +30,9 @@ impl AdminRequest for DescribeConditions {
         DescribeHealthRequest::default().into()
     }
 
-    fn read(&self, response: Response) -> Result<Self::Answer, Refused> {
-        let Response::DescribeHealth(response) = response else { return Err(Refused::foreign()) };
-        Refused::check(response.error_code, None)?;
+    fn read(&self, response: Response) -> Result<Self::Answer, ApiError> {
+        let Response::DescribeHealth(response) = response else { return Err(ApiError::foreign()) };
+        ApiError::check(response.error_code, None)?;
         let conditions = response.conditions.iter().map(|it| {
             // An issue starts with `broker ID` or `node ID`.
             let id = it.node_id.to_string();
@@ -90,9 +90,9 @@ impl AdminRequest for AlterMaintenance {
         .into()
     }
 
-    fn read(&self, response: Response) -> Result<Self::Answer, Refused> {
-        let Response::AlterMaintenance(response) = response else { return Err(Refused::foreign()) };
-        Refused::check(response.error_code, response.error_message.as_ref())?;
+    fn read(&self, response: Response) -> Result<Self::Answer, ApiError> {
+        let Response::AlterMaintenance(response) = response else { return Err(ApiError::foreign()) };
+        ApiError::check(response.error_code, response.error_message.as_ref())?;
         let reasons = response.reasons.iter().map(|it| StopReason {
             node: self.node,
             kind: it.kind.to_string(),

@@ -32,11 +32,11 @@ pub use acls::{
 pub use api_versions::{ApiSupport, DescribeApiVersions, DescribeNode, NodeVersions};
 pub use brokers::{
     ClusterDescription, DescribeCluster, DescribeCordons, DescribeFeatures, DescribeLogDirs, Feature, FeatureChange,
-    Features, LogDir, Registered, ReplicaSize, UnregisterBroker, UpdateFeatures,
+    Features, LogDir, RegisteredBroker, ReplicaSize, UnregisterBroker, UpdateFeatures,
 };
 pub use configs::{
-    AlterConfigs, Config, ConfigChange, ConfigSource, DescribeConfigs, DescribeTopicConfigs, ListConfigResources,
-    Resource,
+    AlterConfigs, ConfigChange, ConfigEntry, ConfigResource, ConfigSource, DescribeConfigs, DescribeTopicConfigs,
+    ListConfigResources,
 };
 pub use descriptions::{
     DescribeGroupOfType, GroupDescription, GroupType, MemberDescription, Subtopology, Tasks, Topology,
@@ -50,19 +50,20 @@ pub use groups::{
     RemoveMembers,
 };
 pub use maintenance::{AlterMaintenance, DescribeConditions, MaintenanceDecision, NodeCondition};
-pub use offsets::{AlterOffsets, CommittedOffsets, CommittedOffsetsOfGroups, DeleteOffsets, ListOffsets, OffsetAt};
+pub use offsets::{AlterOffsets, CommittedOffsets, CommittedOffsetsOfGroups, DeleteOffsets, ListOffsets, OffsetSpec};
 #[doc(hidden)]
 pub use produce::ProduceBatch;
 pub use quorum::{AddVoter, DescribeQuorum, Quorum, QuorumReplica, RemoveVoter, VoterListener};
 pub use reassignments::{AlterReassignments, AlterReplicaLogDirs, ElectLeaders, ListReassignments, Reassignment};
 pub use records::{ActiveProducer, DeleteRecords, DescribeProducers};
 pub use repair::{ElectionPlan, PlanElections, ScrubReplicas, ScrubState};
-pub use request::{AdminRequest, PartitionResults, Refused};
+pub use request::{AdminRequest, ApiError, PartitionResults};
 pub(crate) use request::{by_topic, indexes_by_topic, to_topic_partition, topic_partitions};
 pub use share_offsets::{AlterShareOffsets, DeleteShareOffsets, ListShareOffsets, ShareOffset};
 pub use supervision::{CheckStop, ClusterPlan, DescribeHealth, DescribePlan, HealthIssue, PlannedMove, StopReason};
 pub use topics::{
-    CreatePartitions, CreateTopic, DeleteTopic, DescribeEligible, DescribeTopics, Eligible, NewTopic, Overview,
+    CreatePartitions, CreateTopic, DeleteTopic, DescribeEligible, DescribeTopics, EligibleLeaderReplicas, NewTopic,
+    Overview,
 };
 #[doc(hidden)]
 pub use transactional_ids::{DeleteTransactionalIds, FindTransactionalIds, FoundTransactionalIds, IdDeletion};
@@ -73,9 +74,6 @@ pub use transactions::{
 pub use usage::{DescribeUsage, RackBytes, Usage, UsageCounts, UsageDimension, UsageKey, UsageRow};
 pub use variants::{CommittedEpochs, Variant};
 pub use visibility::{FetchVisibility, Visibility};
-
-// Released names of the items above.
-pub use {AdminRequest as Question, PartitionResults as Each};
 
 use crate::cluster::{Call, Cluster, Failure, Options, Target};
 use crate::{Discovery, Event, Transmit};
@@ -134,19 +132,9 @@ impl Admin {
         self.begin(now, target, request.into(), timeout_ms, false)
     }
 
-    #[deprecated(note = "renamed to `send`")]
-    pub fn ask(&mut self, now: Instant, target: Target, request: impl Into<Request>, timeout_ms: u64) -> u64 {
-        self.send(now, target, request, timeout_ms)
-    }
-
     /// Like `send`, without retries, for a request whose target may have changed by then.
     pub fn send_once(&mut self, now: Instant, target: Target, request: impl Into<Request>, timeout_ms: u64) -> u64 {
         self.begin(now, target, request.into(), timeout_ms, true)
-    }
-
-    #[deprecated(note = "renamed to `send_once`")]
-    pub fn ask_once(&mut self, now: Instant, target: Target, request: impl Into<Request>, timeout_ms: u64) -> u64 {
-        self.send_once(now, target, request, timeout_ms)
     }
 
     fn begin(&mut self, now: Instant, target: Target, request: Request, timeout_ms: u64, is_once: bool) -> u64 {
@@ -200,6 +188,3 @@ impl Admin {
         self.cluster.next_wake().into_iter().chain(self.retries.iter().map(|(at, _)| *at)).min()
     }
 }
-
-#[deprecated(note = "renamed to `ClusterDescription`")]
-pub type Roster = ClusterDescription;

@@ -1,6 +1,6 @@
 //! Requests for partition offsets and for the committed offsets of groups.
 
-use super::request::{AdminRequest, PartitionResults, Refused, by_topic, each, to_topic_partition};
+use super::request::{AdminRequest, ApiError, PartitionResults, by_topic, each, to_topic_partition};
 use crate::{TopicPartition, consumer};
 use std::collections::BTreeMap;
 use types::{ErrorCode, Offset, Text, Timestamp, TopicId};
@@ -15,7 +15,7 @@ use wire::{
 
 /// The offset to look up in a partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum OffsetAt {
+pub enum OffsetSpec {
     /// The log start offset.
     Earliest,
     /// The high watermark.
@@ -34,8 +34,8 @@ pub enum OffsetAt {
 #[derive(Clone, Debug)]
 pub struct ListOffsets {
     /// The topic partitions.
-    pub spots: Vec<TopicPartition>,
-    pub at: OffsetAt,
+    pub partitions: Vec<TopicPartition>,
+    pub at: OffsetSpec,
     /// The end of the log is the last stable offset.
     pub read_committed: bool,
     /// The timeout on the broker.
@@ -48,14 +48,14 @@ impl AdminRequest for ListOffsets {
 
     fn request(&self) -> Request {
         let timestamp = match self.at {
-            OffsetAt::Earliest => -2,
-            OffsetAt::Latest => -1,
-            OffsetAt::MaxTimestamp => -3,
-            OffsetAt::EarliestLocal => -4,
-            OffsetAt::LatestTiered => -5,
-            OffsetAt::Time(time) => time.0.max(0),
+            OffsetSpec::Earliest => -2,
+            OffsetSpec::Latest => -1,
+            OffsetSpec::MaxTimestamp => -3,
+            OffsetSpec::EarliestLocal => -4,
+            OffsetSpec::LatestTiered => -5,
+            OffsetSpec::Time(time) => time.0.max(0),
         };
-        let partitions = self.spots.iter().map(|(name, index)| {
+        let partitions = self.partitions.iter().map(|(name, index)| {
             let rest = ListOffsetsPartition::default();
             (name, ListOffsetsPartition { partition_index: index.0, current_leader_epoch: -1, timestamp, ..rest })
         });
@@ -65,11 +65,11 @@ impl AdminRequest for ListOffsets {
         ListOffsetsRequest { replica_id: -1, isolation_level, topics, timeout_ms, ..Default::default() }.into()
     }
 
-    fn read(&self, response: Response) -> Result<Self::Answer, Refused> {
-        let Response::ListOffsets(response) = response else { return Err(Refused::foreign()) };
+    fn read(&self, response: Response) -> Result<Self::Answer, ApiError> {
+        let Response::ListOffsets(response) = response else { return Err(ApiError::foreign()) };
         Ok(each!(response.topics, name, partitions, partition_index, |known| {
             let offset = Some(Offset(known.offset)).filter(|offset| offset.0 >= 0);
-            Refused::check(known.error_code, None).map(|()| offset)
+            ApiError::check(known.error_code, None).map(|()| offset)
         }))
     }
 }
@@ -91,15 +91,15 @@ impl AdminRequest for CommittedOffsets {
         offset_fetch(std::slice::from_ref(&self.group), self.is_stable)
     }
 
-    fn read(&self, response: Response) -> Result<Self::Answer, Refused> {
-        let Response::OffsetFetch(response) = response else { return Err(Refused::foreign()) };
-        let (found, last) = consumer::committed(&response, |id| self.topics.get(&id).cloned());
+    fn read(&self, response: Response) -> Result<Self::Answer, ApiError> {
+        let Response::OffsetFetch(response) = response else { return Err(ApiError::foreign()) };
+        let (found, last) = consumer::read_committed_offsets(&response, |id| self.topics.get(&id).cloned());
         if last == ErrorCode::UNSTABLE_OFFSET_COMMIT {
-            Refused::check(last, None)?;
+            ApiError::check(last, None)?;
         }
         // Other partition-level errors do not fail the group.
         let of_group = response.groups.iter().map(|group| group.error_code).find(|code| !code.is_ok());
-        Refused::check(of_group.unwrap_or(response.error_code), None)?;
+        ApiError::check(of_group.unwrap_or(response.error_code), None)?;
         Ok(found.into_iter().filter(|(_, at)| at.offset.0 >= 0).map(|(partition, at)| (partition, at.offset)).collect())
     }
 }
@@ -128,17 +128,17 @@ impl CommittedOffsetsOfGroups<'_> {
 }
 
 impl AdminRequest for CommittedOffsetsOfGroups<'_> {
-    type Answer = Vec<(Text, Result<BTreeMap<TopicPartition, Offset>, Refused>)>;
+    type Answer = Vec<(Text, Result<BTreeMap<TopicPartition, Offset>, ApiError>)>;
 
     fn request(&self) -> Request {
         offset_fetch(self.groups, false)
     }
 
-    fn read(&self, response: Response) -> Result<Self::Answer, Refused> {
-        let Response::OffsetFetch(response) = response else { return Err(Refused::foreign()) };
+    fn read(&self, response: Response) -> Result<Self::Answer, ApiError> {
+        let Response::OffsetFetch(response) = response else { return Err(ApiError::foreign()) };
         let offsets = |code, response: &OffsetFetchResponse| {
-            Refused::check(code, None)?;
-            let (found, _) = consumer::committed(response, |_| None);
+            ApiError::check(code, None)?;
+            let (found, _) = consumer::read_committed_offsets(response, |_| None);
             let found = found.into_iter().filter(|(partition, at)| at.offset.0 >= 0 && self.is_wanted(&partition.0));
             Ok(found.map(|(partition, at)| (partition, at.offset)).collect())
         };
@@ -190,11 +190,11 @@ impl AdminRequest for AlterOffsets {
         OffsetCommitRequest { group_id, generation_id_or_member_epoch, topics, ..Default::default() }.into()
     }
 
-    fn read(&self, response: Response) -> Result<(), Refused> {
-        let Response::OffsetCommit(response) = response else { return Err(Refused::foreign()) };
+    fn read(&self, response: Response) -> Result<(), ApiError> {
+        let Response::OffsetCommit(response) = response else { return Err(ApiError::foreign()) };
         let mut codes =
             response.topics.iter().flat_map(|topic| &topic.partitions).map(|partition| partition.error_code);
-        codes.try_for_each(|code| Refused::check(code, None))
+        codes.try_for_each(|code| ApiError::check(code, None))
     }
 }
 
@@ -203,7 +203,7 @@ impl AdminRequest for AlterOffsets {
 pub struct DeleteOffsets {
     pub group: Text,
     /// The topic partitions.
-    pub spots: Vec<TopicPartition>,
+    pub partitions: Vec<TopicPartition>,
 }
 
 impl AdminRequest for DeleteOffsets {
@@ -211,14 +211,14 @@ impl AdminRequest for DeleteOffsets {
 
     fn request(&self) -> Request {
         let partition = |partition_index| OffsetDeleteRequestPartition { partition_index };
-        let partitions = self.spots.iter().map(|(name, index)| (name, partition(index.0)));
+        let partitions = self.partitions.iter().map(|(name, index)| (name, partition(index.0)));
         let topics = by_topic(partitions).map(|(name, partitions)| OffsetDeleteRequestTopic { name, partitions });
         OffsetDeleteRequest { group_id: self.group.clone(), topics: topics.collect() }.into()
     }
 
-    fn read(&self, response: Response) -> Result<Self::Answer, Refused> {
-        let Response::OffsetDelete(response) = response else { return Err(Refused::foreign()) };
-        Refused::check(response.error_code, None)?;
-        Ok(each!(response.topics, name, partitions, partition_index, |known| Refused::check(known.error_code, None)))
+    fn read(&self, response: Response) -> Result<Self::Answer, ApiError> {
+        let Response::OffsetDelete(response) = response else { return Err(ApiError::foreign()) };
+        ApiError::check(response.error_code, None)?;
+        Ok(each!(response.topics, name, partitions, partition_index, |known| ApiError::check(known.error_code, None)))
     }
 }

@@ -1,6 +1,6 @@
 //! A Produce request with one batch that the caller has built, so that it chooses the producer id and the sequence.
 
-use super::request::{AdminRequest, Refused};
+use super::request::{AdminRequest, ApiError};
 use crate::TopicPartition;
 use bytes::Bytes;
 use types::TopicId;
@@ -27,10 +27,10 @@ impl AdminRequest for ProduceBatch {
         ProduceRequest { acks: -1, timeout_ms: self.timeout_ms, topic_data, ..Default::default() }.into()
     }
 
-    fn read(&self, response: Response) -> Result<(), Refused> {
-        let Response::Produce(response) = response else { return Err(Refused::foreign()) };
+    fn read(&self, response: Response) -> Result<(), ApiError> {
+        let Response::Produce(response) = response else { return Err(ApiError::foreign()) };
         let mut partitions = response.responses.into_iter().flat_map(|topic| topic.partition_responses);
-        let partition = partitions.next().ok_or_else(Refused::foreign)?;
-        Refused::check(partition.error_code, partition.error_message.as_ref())
+        let partition = partitions.next().ok_or_else(ApiError::foreign)?;
+        ApiError::check(partition.error_code, partition.error_message.as_ref())
     }
 }

@@ -1,6 +1,6 @@
 //! Requests that describe the metadata quorum and change its voters (KIP-595, KIP-853).
 
-use super::request::{AdminRequest, Refused, done};
+use super::request::{AdminRequest, ApiError, done};
 use std::collections::BTreeMap;
 use types::{LeaderEpoch, NodeId, Offset, Text, Timestamp, Uuid};
 use wire::describe_quorum_request::{PartitionData, TopicData};
@@ -74,12 +74,12 @@ impl AdminRequest for DescribeQuorum {
         DescribeQuorumRequest { topics: vec![topic], ..Default::default() }.into()
     }
 
-    fn read(&self, response: Response) -> Result<Quorum, Refused> {
-        let Response::DescribeQuorum(response) = response else { return Err(Refused::foreign()) };
-        Refused::check(response.error_code, response.error_message.as_ref())?;
+    fn read(&self, response: Response) -> Result<Quorum, ApiError> {
+        let Response::DescribeQuorum(response) = response else { return Err(ApiError::foreign()) };
+        ApiError::check(response.error_code, response.error_message.as_ref())?;
         let partition = response.topics.first().and_then(|topic| topic.partitions.first());
-        let partition = partition.ok_or_else(Refused::foreign)?;
-        Refused::check(partition.error_code, partition.error_message.as_ref())?;
+        let partition = partition.ok_or_else(ApiError::foreign)?;
+        ApiError::check(partition.error_code, partition.error_message.as_ref())?;
         let listener = |known: &wire::describe_quorum_response::Listener| VoterListener {
             name: known.name.detached(),
             host: known.host.detached(),

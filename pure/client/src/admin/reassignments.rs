@@ -1,6 +1,6 @@
 //! Requests for partition reassignment, leader election and log directory moves (KIP-455, KIP-460, KIP-113).
 
-use super::request::{AdminRequest, PartitionResults, Refused, by_topic, each, indexes_by_topic, to_topic_partition};
+use super::request::{AdminRequest, ApiError, PartitionResults, by_topic, each, indexes_by_topic, to_topic_partition};
 use crate::TopicPartition;
 use std::collections::{BTreeMap, BTreeSet};
 use types::{NodeId, Text};
@@ -25,7 +25,7 @@ pub struct AlterReassignments {
 
 impl AdminRequest for AlterReassignments {
     /// The partitions that failed.
-    type Answer = Vec<(TopicPartition, Refused)>;
+    type Answer = Vec<(TopicPartition, ApiError)>;
 
     fn request(&self) -> Request {
         let partitions = self.targets.iter().map(|((name, index), target)| {
@@ -39,11 +39,11 @@ impl AdminRequest for AlterReassignments {
             .into()
     }
 
-    fn read(&self, response: Response) -> Result<Self::Answer, Refused> {
-        let Response::AlterPartitionReassignments(response) = response else { return Err(Refused::foreign()) };
-        Refused::check(response.error_code, response.error_message.as_ref())?;
+    fn read(&self, response: Response) -> Result<Self::Answer, ApiError> {
+        let Response::AlterPartitionReassignments(response) = response else { return Err(ApiError::foreign()) };
+        ApiError::check(response.error_code, response.error_message.as_ref())?;
         let each = each!(response.responses, name, partitions, partition_index, |known| {
-            Refused::check(known.error_code, known.error_message.as_ref())
+            ApiError::check(known.error_code, known.error_message.as_ref())
         });
         Ok(each.into_iter().filter_map(|(partition, result)| Some((partition, result.err()?))).collect())
     }
@@ -82,9 +82,9 @@ impl AdminRequest for ListReassignments {
         ListPartitionReassignmentsRequest { timeout_ms: self.timeout_ms, topics: None, ..Default::default() }.into()
     }
 
-    fn read(&self, response: Response) -> Result<Self::Answer, Refused> {
-        let Response::ListPartitionReassignments(response) = response else { return Err(Refused::foreign()) };
-        Refused::check(response.error_code, response.error_message.as_ref())?;
+    fn read(&self, response: Response) -> Result<Self::Answer, ApiError> {
+        let Response::ListPartitionReassignments(response) = response else { return Err(ApiError::foreign()) };
+        ApiError::check(response.error_code, response.error_message.as_ref())?;
         let nodes = |ids: &[i32]| ids.iter().copied().map(NodeId).collect();
         let moves = each!(response.topics, name, partitions, partition_index, |known| Reassignment {
             replicas: nodes(&known.replicas),
@@ -101,7 +101,7 @@ impl AdminRequest for ListReassignments {
 pub struct ElectLeaders {
     pub unclean: bool,
     /// The topic partitions. `None` selects all.
-    pub spots: Option<Vec<TopicPartition>>,
+    pub partitions: Option<Vec<TopicPartition>>,
     /// The timeout on the broker.
     pub timeout_ms: i32,
 }
@@ -112,16 +112,17 @@ impl AdminRequest for ElectLeaders {
 
     fn request(&self) -> Request {
         let topic = |(topic, partitions): (Text, Vec<i32>)| TopicPartitions { topic, partitions, ..Default::default() };
-        let topic_partitions = self.spots.as_ref().map(|partitions| indexes_by_topic(partitions).map(topic).collect());
+        let topic_partitions =
+            self.partitions.as_ref().map(|partitions| indexes_by_topic(partitions).map(topic).collect());
         let (election_type, timeout_ms) = (i8::from(self.unclean), self.timeout_ms);
         ElectLeadersRequest { election_type, topic_partitions, timeout_ms, ..Default::default() }.into()
     }
 
-    fn read(&self, response: Response) -> Result<Self::Answer, Refused> {
-        let Response::ElectLeaders(response) = response else { return Err(Refused::foreign()) };
-        Refused::check(response.error_code, None)?;
+    fn read(&self, response: Response) -> Result<Self::Answer, ApiError> {
+        let Response::ElectLeaders(response) = response else { return Err(ApiError::foreign()) };
+        ApiError::check(response.error_code, None)?;
         Ok(each!(response.replica_election_results, topic, partition_result, partition_id, |known| {
-            Refused::check(known.error_code, known.error_message.as_ref())
+            ApiError::check(known.error_code, known.error_message.as_ref())
         }))
     }
 }
@@ -144,10 +145,10 @@ impl AdminRequest for AlterReplicaLogDirs {
         AlterReplicaLogDirsRequest { dirs: dirs.into_iter().map(dir).collect(), ..Default::default() }.into()
     }
 
-    fn read(&self, response: Response) -> Result<Self::Answer, Refused> {
-        let Response::AlterReplicaLogDirs(response) = response else { return Err(Refused::foreign()) };
+    fn read(&self, response: Response) -> Result<Self::Answer, ApiError> {
+        let Response::AlterReplicaLogDirs(response) = response else { return Err(ApiError::foreign()) };
         Ok(each!(response.results, topic_name, partitions, partition_index, |known| {
-            Refused::check(known.error_code, None)
+            ApiError::check(known.error_code, None)
         }))
     }
 }

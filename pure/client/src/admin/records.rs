@@ -1,6 +1,6 @@
 //! The DeleteRecords and DescribeProducers requests, which go to partition leaders.
 
-use super::request::{AdminRequest, PartitionResults, Refused, by_topic, each, indexes_by_topic, to_topic_partition};
+use super::request::{AdminRequest, ApiError, PartitionResults, by_topic, each, indexes_by_topic, to_topic_partition};
 use crate::TopicPartition;
 use std::collections::BTreeMap;
 use types::{Offset, Timestamp};
@@ -30,10 +30,10 @@ impl AdminRequest for DeleteRecords {
         DeleteRecordsRequest { topics, timeout_ms: self.timeout_ms, ..Default::default() }.into()
     }
 
-    fn read(&self, response: Response) -> Result<Self::Answer, Refused> {
-        let Response::DeleteRecords(response) = response else { return Err(Refused::foreign()) };
+    fn read(&self, response: Response) -> Result<Self::Answer, ApiError> {
+        let Response::DeleteRecords(response) = response else { return Err(ApiError::foreign()) };
         Ok(each!(response.topics, name, partitions, partition_index, |known| {
-            Refused::check(known.error_code, None).map(|()| Offset(known.low_watermark))
+            ApiError::check(known.error_code, None).map(|()| Offset(known.low_watermark))
         }))
     }
 }
@@ -68,8 +68,8 @@ impl AdminRequest for DescribeProducers {
         DescribeProducersRequest { topics, ..Default::default() }.into()
     }
 
-    fn read(&self, response: Response) -> Result<Self::Answer, Refused> {
-        let Response::DescribeProducers(response) = response else { return Err(Refused::foreign()) };
+    fn read(&self, response: Response) -> Result<Self::Answer, ApiError> {
+        let Response::DescribeProducers(response) = response else { return Err(ApiError::foreign()) };
         let producer = |known: &wire::describe_producers_response::ProducerState| ActiveProducer {
             id: known.producer_id,
             epoch: known.producer_epoch,
@@ -79,7 +79,7 @@ impl AdminRequest for DescribeProducers {
             transaction_start: Some(Offset(known.current_txn_start_offset)).filter(|offset| offset.0 >= 0),
         };
         Ok(each!(response.topics, name, partitions, partition_index, |known| {
-            let result = Refused::check(known.error_code, known.error_message.as_ref());
+            let result = ApiError::check(known.error_code, known.error_message.as_ref());
             result.map(|()| known.active_producers.iter().map(producer).collect())
         }))
     }

@@ -1,6 +1,6 @@
 //! Vltava's own requests for scrubs and for the dry run of an unclean election.
 
-use super::request::{AdminRequest, PartitionResults, Refused, each, indexes_by_topic, to_topic_partition};
+use super::request::{AdminRequest, ApiError, PartitionResults, each, indexes_by_topic, to_topic_partition};
 use crate::TopicPartition;
 use std::ops::Range;
 use types::{NodeId, Offset};
@@ -38,15 +38,15 @@ impl AdminRequest for ScrubReplicas {
         ScrubReplicasRequest { max_age_ms: self.max_age_ms, topics, ..Default::default() }.into()
     }
 
-    fn read(&self, response: Response) -> Result<Self::Answer, Refused> {
-        let Response::ScrubReplicas(response) = response else { return Err(Refused::foreign()) };
-        Refused::check(response.error_code, None)?;
+    fn read(&self, response: Response) -> Result<Self::Answer, ApiError> {
+        let Response::ScrubReplicas(response) = response else { return Err(ApiError::foreign()) };
+        ApiError::check(response.error_code, None)?;
         Ok(each!(response.topics, name, partitions, partition_index, |known| {
-            Refused::check(known.error_code, known.error_message.as_ref()).and(match known.state {
+            ApiError::check(known.error_code, known.error_message.as_ref()).and(match known.state {
                 0 => Ok(ScrubState::Running),
                 1 => Ok(ScrubState::Intact),
                 2 => Ok(ScrubState::Repaired),
-                _ => Err(Refused::foreign()),
+                _ => Err(ApiError::foreign()),
             })
         }))
     }
@@ -79,11 +79,11 @@ impl AdminRequest for PlanElections {
         PlanElectionsRequest { topics: indexes_by_topic(&self.0).map(topic).collect(), ..Default::default() }.into()
     }
 
-    fn read(&self, response: Response) -> Result<Self::Answer, Refused> {
-        let Response::PlanElections(response) = response else { return Err(Refused::foreign()) };
-        Refused::check(response.error_code, None)?;
+    fn read(&self, response: Response) -> Result<Self::Answer, ApiError> {
+        let Response::PlanElections(response) = response else { return Err(ApiError::foreign()) };
+        ApiError::check(response.error_code, None)?;
         Ok(each!(response.topics, name, partitions, partition_index, |known| {
-            Refused::check(known.error_code, known.error_message.as_ref()).map(|()| plan(known))
+            ApiError::check(known.error_code, known.error_message.as_ref()).map(|()| plan(known))
         }))
     }
 }

@@ -1,6 +1,6 @@
 //! Requests that list, alter and delete the start offsets of a share group. Its group coordinator serves them.
 
-use super::request::{AdminRequest, PartitionResults, Refused, by_topic, each, to_topic_partition};
+use super::request::{AdminRequest, ApiError, PartitionResults, by_topic, each, to_topic_partition};
 use crate::TopicPartition;
 use std::collections::BTreeMap;
 use types::{LeaderEpoch, Offset, Text};
@@ -39,12 +39,12 @@ impl AdminRequest for ListShareOffsets {
         DescribeShareGroupOffsetsRequest { groups: vec![group], ..Default::default() }.into()
     }
 
-    fn read(&self, response: Response) -> Result<Self::Answer, Refused> {
-        let Response::DescribeShareGroupOffsets(response) = response else { return Err(Refused::foreign()) };
-        let group = response.groups.first().ok_or_else(Refused::foreign)?;
-        Refused::check(group.error_code, group.error_message.as_ref())?;
+    fn read(&self, response: Response) -> Result<Self::Answer, ApiError> {
+        let Response::DescribeShareGroupOffsets(response) = response else { return Err(ApiError::foreign()) };
+        let group = response.groups.first().ok_or_else(ApiError::foreign)?;
+        ApiError::check(group.error_code, group.error_message.as_ref())?;
         let mut offsets = each!(group.topics, topic_name, partitions, partition_index, |partition| {
-            Refused::check(partition.error_code, partition.error_message.as_ref()).map(|()| ShareOffset {
+            ApiError::check(partition.error_code, partition.error_message.as_ref()).map(|()| ShareOffset {
                 start_offset: (partition.start_offset >= 0).then_some(Offset(partition.start_offset)),
                 leader_epoch: (partition.leader_epoch >= 0).then_some(LeaderEpoch(partition.leader_epoch)),
                 lag: (partition.lag >= 0).then_some(partition.lag),
@@ -79,11 +79,11 @@ impl AdminRequest for AlterShareOffsets {
         AlterShareGroupOffsetsRequest { group_id: self.group.clone(), topics, ..Default::default() }.into()
     }
 
-    fn read(&self, response: Response) -> Result<Self::Answer, Refused> {
-        let Response::AlterShareGroupOffsets(response) = response else { return Err(Refused::foreign()) };
-        Refused::check(response.error_code, response.error_message.as_ref())?;
+    fn read(&self, response: Response) -> Result<Self::Answer, ApiError> {
+        let Response::AlterShareGroupOffsets(response) = response else { return Err(ApiError::foreign()) };
+        ApiError::check(response.error_code, response.error_message.as_ref())?;
         let results = each!(response.responses, topic_name, partitions, partition_index, |partition| {
-            Refused::check(partition.error_code, partition.error_message.as_ref())
+            ApiError::check(partition.error_code, partition.error_message.as_ref())
         });
         // Setting the same offsets again is harmless, so one retriable failure repeats the whole request.
         match results.iter().find_map(|(_, result)| result.as_ref().err().filter(|error| error.is_retriable())) {
@@ -101,7 +101,7 @@ pub struct DeleteShareOffsets {
 }
 
 impl AdminRequest for DeleteShareOffsets {
-    type Answer = BTreeMap<Text, Result<(), Refused>>;
+    type Answer = BTreeMap<Text, Result<(), ApiError>>;
 
     fn request(&self) -> Request {
         let topic =
@@ -110,13 +110,12 @@ impl AdminRequest for DeleteShareOffsets {
         DeleteShareGroupOffsetsRequest { group_id: self.group.clone(), topics, ..Default::default() }.into()
     }
 
-    fn read(&self, response: Response) -> Result<Self::Answer, Refused> {
-        let Response::DeleteShareGroupOffsets(response) = response else { return Err(Refused::foreign()) };
-        Refused::check(response.error_code, response.error_message.as_ref())?;
-        let results = response
-            .responses
-            .iter()
-            .map(|topic| (topic.topic_name.detached(), Refused::check(topic.error_code, topic.error_message.as_ref())));
+    fn read(&self, response: Response) -> Result<Self::Answer, ApiError> {
+        let Response::DeleteShareGroupOffsets(response) = response else { return Err(ApiError::foreign()) };
+        ApiError::check(response.error_code, response.error_message.as_ref())?;
+        let results = response.responses.iter().map(|topic| {
+            (topic.topic_name.detached(), ApiError::check(topic.error_code, topic.error_message.as_ref()))
+        });
         Ok(results.collect())
     }
 }

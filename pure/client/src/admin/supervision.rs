@@ -1,6 +1,6 @@
 //! Vltava's own requests for a node's health, for whether it may stop, and for the controller's plan.
 
-use super::request::{AdminRequest, Refused};
+use super::request::{AdminRequest, ApiError};
 use crate::TopicPartition;
 use types::{NodeId, PartitionIndex};
 use wire::{CheckStopRequest, DescribeHealthRequest, DescribePlanRequest, Request, Response};
@@ -28,9 +28,9 @@ impl AdminRequest for DescribeHealth {
         DescribeHealthRequest::default().into()
     }
 
-    fn read(&self, response: Response) -> Result<Self::Answer, Refused> {
-        let Response::DescribeHealth(response) = response else { return Err(Refused::foreign()) };
-        Refused::check(response.error_code, None)?;
+    fn read(&self, response: Response) -> Result<Self::Answer, ApiError> {
+        let Response::DescribeHealth(response) = response else { return Err(ApiError::foreign()) };
+        ApiError::check(response.error_code, None)?;
         let issues = response.issues.iter().map(|it| HealthIssue {
             kind: it.kind.to_string(),
             message: it.message.to_string(),
@@ -65,9 +65,9 @@ impl AdminRequest for CheckStop {
         CheckStopRequest { node_ids: self.0.iter().map(|node| node.0).collect(), ..Default::default() }.into()
     }
 
-    fn read(&self, response: Response) -> Result<Self::Answer, Refused> {
-        let Response::CheckStop(response) = response else { return Err(Refused::foreign()) };
-        Refused::check(response.error_code, None)?;
+    fn read(&self, response: Response) -> Result<Self::Answer, ApiError> {
+        let Response::CheckStop(response) = response else { return Err(ApiError::foreign()) };
+        ApiError::check(response.error_code, None)?;
         let reasons = response.reasons.iter().map(|it| StopReason {
             node: NodeId(it.node_id),
             kind: it.kind.to_string(),
@@ -137,9 +137,9 @@ impl AdminRequest for DescribePlan {
         DescribePlanRequest::default().into()
     }
 
-    fn read(&self, response: Response) -> Result<Self::Answer, Refused> {
-        let Response::DescribePlan(response) = response else { return Err(Refused::foreign()) };
-        Refused::check(response.error_code, None)?;
+    fn read(&self, response: Response) -> Result<Self::Answer, ApiError> {
+        let Response::DescribePlan(response) = response else { return Err(ApiError::foreign()) };
+        ApiError::check(response.error_code, None)?;
         let moves = response.moves.iter().map(|it| PlannedMove {
             partition: (it.topic_name.clone(), PartitionIndex(it.partition_index)),
             source: NodeId(it.source_id),

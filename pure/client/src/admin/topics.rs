@@ -1,6 +1,6 @@
 //! Requests that describe, create and delete topics, add partitions and list eligible leader replicas.
 
-use super::request::{AdminRequest, Refused, done};
+use super::request::{AdminRequest, ApiError, done};
 use crate::metadata::{Broker, Metadata, Topic};
 use types::{Instant, NodeId, PartitionIndex, Text};
 use wire::create_partitions_request::CreatePartitionsTopic;
@@ -45,9 +45,9 @@ impl AdminRequest for DescribeTopics {
         .into()
     }
 
-    fn read(&self, response: Response) -> Result<Overview, Refused> {
-        let Response::Metadata(response) = response else { return Err(Refused::foreign()) };
-        Refused::check(response.error_code, None)?;
+    fn read(&self, response: Response) -> Result<Overview, ApiError> {
+        let Response::Metadata(response) = response else { return Err(ApiError::foreign()) };
+        ApiError::check(response.error_code, None)?;
         let mut metadata = Metadata::default();
         metadata.update(Instant(0), &response, true);
         Ok(Overview {
@@ -163,11 +163,11 @@ pub struct DescribeEligible {
 }
 
 /// A partition, its eligible leader replicas (ELR) and its last known ELR.
-pub type Eligible = (PartitionIndex, Vec<NodeId>, Vec<NodeId>);
+pub type EligibleLeaderReplicas = (PartitionIndex, Vec<NodeId>, Vec<NodeId>);
 
 impl AdminRequest for DescribeEligible {
     /// One page of partitions, and the first partition of the next page.
-    type Answer = (Vec<Eligible>, Option<PartitionIndex>);
+    type Answer = (Vec<EligibleLeaderReplicas>, Option<PartitionIndex>);
 
     fn request(&self) -> Request {
         let topics = vec![TopicRequest { name: self.topic.clone(), ..Default::default() }];
@@ -175,10 +175,10 @@ impl AdminRequest for DescribeEligible {
         DescribeTopicPartitionsRequest { topics, cursor: Some(cursor), ..Default::default() }.into()
     }
 
-    fn read(&self, response: Response) -> Result<Self::Answer, Refused> {
-        let Response::DescribeTopicPartitions(response) = response else { return Err(Refused::foreign()) };
-        let topic = response.topics.first().ok_or_else(Refused::foreign)?;
-        Refused::check(topic.error_code, None)?;
+    fn read(&self, response: Response) -> Result<Self::Answer, ApiError> {
+        let Response::DescribeTopicPartitions(response) = response else { return Err(ApiError::foreign()) };
+        let topic = response.topics.first().ok_or_else(ApiError::foreign)?;
+        ApiError::check(topic.error_code, None)?;
         let nodes = |ids: &Option<Vec<i32>>| ids.iter().flatten().copied().map(NodeId).collect();
         let eligible = topic.partitions.iter().map(|known| {
             (

@@ -1,6 +1,6 @@
 //! Requests that find and delete transactional ids. Only Vltava serves them.
 
-use super::request::{AdminRequest, Refused};
+use super::request::{AdminRequest, ApiError};
 use std::collections::BTreeMap;
 use types::{ErrorCode, PartitionIndex, Text};
 use wire::{DeleteTransactionalIdsRequest, FindTransactionalIdsRequest, Request, Response};
@@ -25,8 +25,8 @@ impl AdminRequest for FindTransactionalIds {
         FindTransactionalIdsRequest { prefix: self.0.clone(), ..Default::default() }.into()
     }
 
-    fn read(&self, response: Response) -> Result<Self::Answer, Refused> {
-        let Response::FindTransactionalIds(response) = response else { return Err(Refused::foreign()) };
+    fn read(&self, response: Response) -> Result<Self::Answer, ApiError> {
+        let Response::FindTransactionalIds(response) = response else { return Err(ApiError::foreign()) };
         let searched = response.partitions.into_iter();
         let by_partition = searched.map(|it| (PartitionIndex(it.partition_index), it.transactional_ids)).collect();
         Ok(FoundTransactionalIds { partition_count: response.partition_count, by_partition })
@@ -67,11 +67,11 @@ impl AdminRequest for DeleteTransactionalIds {
         DeleteTransactionalIdsRequest { transactional_ids, idle_ms, validate_only, ..Default::default() }.into()
     }
 
-    fn read(&self, response: Response) -> Result<Self::Answer, Refused> {
-        let Response::DeleteTransactionalIds(response) = response else { return Err(Refused::foreign()) };
-        Refused::check(response.error_code, None)?;
+    fn read(&self, response: Response) -> Result<Self::Answer, ApiError> {
+        let Response::DeleteTransactionalIds(response) = response else { return Err(ApiError::foreign()) };
+        ApiError::check(response.error_code, None)?;
         if response.results.len() != self.ids.len() {
-            return Err(Refused::foreign());
+            return Err(ApiError::foreign());
         }
         let deletion = |code| match code {
             ErrorCode::NONE => Ok(IdDeletion::Deleted),
@@ -79,7 +79,7 @@ impl AdminRequest for DeleteTransactionalIds {
             ErrorCode::INVALID_TXN_STATE => Ok(IdDeletion::Open),
             ErrorCode::POLICY_VIOLATION => Ok(IdDeletion::Recent),
             ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED => Ok(IdDeletion::Denied),
-            code => Err(Refused { code, message: None }),
+            code => Err(ApiError { code, message: None }),
         };
         response.results.into_iter().map(|it| Ok((it.transactional_id, deletion(it.error_code)?))).collect()
     }

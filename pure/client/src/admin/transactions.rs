@@ -2,7 +2,7 @@
 
 use super::groups::coordinator;
 use super::request::{
-    AdminRequest, PartitionResults, Refused, each, indexes_by_topic, to_topic_partition, topic_partitions,
+    AdminRequest, ApiError, PartitionResults, each, indexes_by_topic, to_topic_partition, topic_partitions,
 };
 use crate::TopicPartition;
 use types::{NodeId, Text, Timestamp};
@@ -27,8 +27,8 @@ impl AdminRequest for FindTransactionCoordinator {
         FindCoordinatorRequest { key, key_type: 1, coordinator_keys, ..Default::default() }.into()
     }
 
-    fn read(&self, response: Response) -> Result<NodeId, Refused> {
-        let Response::FindCoordinator(response) = response else { return Err(Refused::foreign()) };
+    fn read(&self, response: Response) -> Result<NodeId, ApiError> {
+        let Response::FindCoordinator(response) = response else { return Err(ApiError::foreign()) };
         coordinator(&response)
     }
 }
@@ -71,9 +71,9 @@ impl AdminRequest for ListTransactions {
         .into()
     }
 
-    fn read(&self, response: Response) -> Result<Self::Answer, Refused> {
-        let Response::ListTransactions(response) = response else { return Err(Refused::foreign()) };
-        Refused::check(response.error_code, None)?;
+    fn read(&self, response: Response) -> Result<Self::Answer, ApiError> {
+        let Response::ListTransactions(response) = response else { return Err(ApiError::foreign()) };
+        ApiError::check(response.error_code, None)?;
         let one = |known: &wire::list_transactions_response::TransactionState| ListedTransaction {
             id: known.transactional_id.to_string(),
             producer_id: known.producer_id,
@@ -115,10 +115,10 @@ impl AdminRequest for DescribeTransaction {
         DescribeTransactionsRequest { transactional_ids: vec![self.0.clone()], ..Default::default() }.into()
     }
 
-    fn read(&self, response: Response) -> Result<TransactionState, Refused> {
-        let Response::DescribeTransactions(response) = response else { return Err(Refused::foreign()) };
-        let known = response.transaction_states.first().ok_or_else(Refused::foreign)?;
-        Refused::check(known.error_code, None)?;
+    fn read(&self, response: Response) -> Result<TransactionState, ApiError> {
+        let Response::DescribeTransactions(response) = response else { return Err(ApiError::foreign()) };
+        let known = response.transaction_states.first().ok_or_else(ApiError::foreign)?;
+        ApiError::check(known.error_code, None)?;
         let client = known.unknown_tagged_fields.get(CLIENT_TAG);
         Ok(TransactionState {
             id: known.transactional_id.to_string(),
@@ -152,9 +152,9 @@ impl AdminRequest for FenceProducer {
         .into()
     }
 
-    fn read(&self, response: Response) -> Result<(), Refused> {
-        let Response::InitProducerId(response) = response else { return Err(Refused::foreign()) };
-        Refused::check(response.error_code, None)
+    fn read(&self, response: Response) -> Result<(), ApiError> {
+        let Response::InitProducerId(response) = response else { return Err(ApiError::foreign()) };
+        ApiError::check(response.error_code, None)
     }
 }
 
@@ -162,7 +162,7 @@ impl AdminRequest for FenceProducer {
 #[derive(Clone, Debug)]
 pub struct AbortTransaction {
     /// The topic partitions.
-    pub spots: Vec<TopicPartition>,
+    pub partitions: Vec<TopicPartition>,
     pub producer_id: i64,
     pub producer_epoch: i16,
     /// The coordinator epoch of this producer's last marker in the partitions.
@@ -179,16 +179,16 @@ impl AdminRequest for AbortTransaction {
             producer_id: self.producer_id,
             producer_epoch: self.producer_epoch,
             transaction_result: false,
-            topics: indexes_by_topic(&self.spots).map(topic).collect(),
+            topics: indexes_by_topic(&self.partitions).map(topic).collect(),
             coordinator_epoch: self.coordinator_epoch,
             ..Default::default()
         };
         WriteTxnMarkersRequest { markers: vec![marker], ..Default::default() }.into()
     }
 
-    fn read(&self, response: Response) -> Result<Self::Answer, Refused> {
-        let Response::WriteTxnMarkers(response) = response else { return Err(Refused::foreign()) };
-        let marker = response.markers.first().ok_or_else(Refused::foreign)?;
-        Ok(each!(marker.topics, name, partitions, partition_index, |known| Refused::check(known.error_code, None)))
+    fn read(&self, response: Response) -> Result<Self::Answer, ApiError> {
+        let Response::WriteTxnMarkers(response) = response else { return Err(ApiError::foreign()) };
+        let marker = response.markers.first().ok_or_else(ApiError::foreign)?;
+        Ok(each!(marker.topics, name, partitions, partition_index, |known| ApiError::check(known.error_code, None)))
     }
 }

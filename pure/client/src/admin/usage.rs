@@ -1,6 +1,6 @@
 //! Vltava's own request for what users, client ids, addresses and topics have recently used of a broker.
 
-use super::request::{AdminRequest, Refused};
+use super::request::{AdminRequest, ApiError};
 use types::Text;
 use wire::describe_usage_response::UsageRow as WireRow;
 use wire::{DescribeUsageRequest, Request, Response};
@@ -121,9 +121,9 @@ impl AdminRequest for DescribeUsage {
         DescribeUsageRequest { window_ms: self.window_ms, ..Default::default() }.into()
     }
 
-    fn read(&self, response: Response) -> Result<Usage, Refused> {
-        let Response::DescribeUsage(response) = response else { return Err(Refused::foreign()) };
-        Refused::check(response.error_code, None)?;
+    fn read(&self, response: Response) -> Result<Usage, ApiError> {
+        let Response::DescribeUsage(response) = response else { return Err(ApiError::foreign()) };
+        ApiError::check(response.error_code, None)?;
         Ok(Usage {
             elapsed_ms: unsigned(response.elapsed_ms),
             rows: response.rows.iter().filter_map(row).collect(),

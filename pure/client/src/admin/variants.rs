@@ -1,6 +1,6 @@
 //! Variants of other admin requests that set or read one more field.
 
-use super::request::{AdminRequest, Refused};
+use super::request::{AdminRequest, ApiError};
 use super::{CommittedOffsets, CreatePartitions, DescribeCluster, DescribeEligible, ListOffsets};
 use crate::{TopicPartition, consumer, discovery};
 use std::collections::BTreeMap;
@@ -22,7 +22,7 @@ impl<Q: AdminRequest> AdminRequest for Variant<Q> {
         self.request.clone()
     }
 
-    fn read(&self, response: Response) -> Result<Q::Answer, Refused> {
+    fn read(&self, response: Response) -> Result<Q::Answer, ApiError> {
         self.original.read(response)
     }
 }
@@ -90,9 +90,9 @@ impl AdminRequest for CommittedEpochs {
         self.0.request()
     }
 
-    fn read(&self, response: Response) -> Result<Self::Answer, Refused> {
-        let Response::OffsetFetch(fetched) = &response else { return Err(Refused::foreign()) };
-        let (found, _) = consumer::committed(fetched, |id| self.0.topics.get(&id).cloned());
+    fn read(&self, response: Response) -> Result<Self::Answer, ApiError> {
+        let Response::OffsetFetch(fetched) = &response else { return Err(ApiError::foreign()) };
+        let (found, _) = consumer::read_committed_offsets(fetched, |id| self.0.topics.get(&id).cloned());
         self.0.read(response)?;
         Ok(found.into_iter().map(|(partition, at)| (partition, at.epoch)).filter(|(_, epoch)| epoch.0 >= 0).collect())
     }

@@ -2,7 +2,7 @@
 
 use super::FetchBatches;
 use super::fetch::only_partition;
-use super::request::{AdminRequest, Refused};
+use super::request::{AdminRequest, ApiError};
 use record::{Batches, Header};
 use types::Offset;
 use wire::fetch_response::AbortedTransaction;
@@ -39,7 +39,7 @@ impl AdminRequest for FetchVisibility {
         request
     }
 
-    fn read(&self, response: Response) -> Result<Self::Answer, Refused> {
+    fn read(&self, response: Response) -> Result<Self::Answer, ApiError> {
         let partition = only_partition(response)?;
         let Some(Records::Bytes(bytes)) = &partition.records else { return Ok(Vec::new()) };
         let mut aborted = partition.aborted_transactions.unwrap_or_default();

@@ -13,7 +13,7 @@ pub struct FetchTarget {
 }
 
 #[derive(Debug, Default)]
-pub struct Session {
+pub struct FetchSession {
     pub id: i32,
     /// 0 requests a new session, and -1 none.
     pub epoch: i32,
@@ -22,9 +22,9 @@ pub struct Session {
     pub is_named: bool,
 }
 
-impl Session {
-    pub fn new(enabled: bool) -> Session {
-        Session { epoch: if enabled { 0 } else { -1 }, ..Session::default() }
+impl FetchSession {
+    pub fn new(enabled: bool) -> FetchSession {
+        FetchSession { epoch: if enabled { 0 } else { -1 }, ..FetchSession::default() }
     }
 
     /// The partitions of `wanted` that the next request must list, and those that the broker must forget.
@@ -80,7 +80,7 @@ impl Session {
     /// Starts a new session, for example after a lost response.
     pub fn restart(&mut self) {
         if self.epoch >= 0 {
-            *self = Session::new(true);
+            *self = FetchSession::new(true);
         }
     }
 }

@@ -20,11 +20,11 @@ mod topic_errors;
 pub use assignor::{Assignment, Assignor, Member, Members, PartitionAssignor};
 pub use buffer::{ConsumedRecord, Position};
 pub use events::{CommitError, ConsumerEvent};
-pub use fetcher::{Consumed, Reset};
+pub use fetcher::{AutoOffsetReset, PartitionRecords};
 pub use group::GroupMetadata;
 pub use notices::ConsumerNotice;
 pub use offsets::OffsetAndMetadata;
-pub(crate) use offsets::read_committed_offsets as committed;
+pub(crate) use offsets::read_committed_offsets;
 pub use options::{ConsumerOptions, GroupOptions, GroupProtocol};
 pub(crate) use protocol::decode_assignment;
 
@@ -218,7 +218,7 @@ impl Consumer {
     }
 
     /// Moves to a position, or resets it by a policy. Returns false if the partition is not assigned.
-    pub fn seek(&mut self, now: Now, partition: &TopicPartition, to: Result<Position, Reset>) -> bool {
+    pub fn seek(&mut self, now: Now, partition: &TopicPartition, to: Result<Position, AutoOffsetReset>) -> bool {
         // The committed offset is no longer needed.
         if let Some(group) = &mut self.group {
             group.start(&mut self.fetcher, partition, None);
@@ -239,12 +239,12 @@ impl Consumer {
     /// Returns the next records of several partitions, at most `max.poll.records` in total. After an empty result, the
     /// poll stays in progress until `end_poll` or until a later poll returns records. Rebalances and automatic commits
     /// happen only during a poll: returned records count as processed when the next poll begins.
-    pub fn poll(&mut self, now: Now) -> Vec<Consumed> {
+    pub fn poll(&mut self, now: Now) -> Vec<PartitionRecords> {
         self.poll_up_to(now, usize::MAX)
     }
 
     /// Like `poll`, with at most `records_max` records.
-    pub fn poll_up_to(&mut self, now: Now, records_max: usize) -> Vec<Consumed> {
+    pub fn poll_up_to(&mut self, now: Now, records_max: usize) -> Vec<PartitionRecords> {
         let mut room = if self.is_split() { 0 } else { self.poll_records_max.min(records_max) };
         self.polled_at = now.at;
         let mut polled = Vec::new();
@@ -290,7 +290,7 @@ impl Consumer {
         while next.is_none() {
             let (consumed, frees) = self.fetcher.poll(1, &mut self.events);
             has_room |= frees;
-            let Some(Consumed { spot: partition, mut records, .. }) = consumed else { break };
+            let Some(PartitionRecords { spot: partition, mut records, .. }) = consumed else { break };
             next = records.pop().map(|record| (partition, record));
         }
         self.metrics.records += u64::from(next.is_some());

@@ -1,6 +1,6 @@
 //! Typed consumer and group options and their defaults.
 
-use super::{Assignor, Reset};
+use super::{Assignor, AutoOffsetReset};
 use crate::cluster::Options;
 use types::{Text, with_defaults};
 
@@ -15,7 +15,7 @@ with_defaults! {
         /// Whether `isolation.level` is `read_committed`.
         pub read_committed: bool = false,
         /// `auto.offset.reset`
-        pub reset: Reset = Reset::Latest,
+        pub reset: AutoOffsetReset = AutoOffsetReset::Latest,
         /// `fetch.min.bytes`
         pub fetch_min_bytes: i32 = 1,
         /// `fetch.max.wait.ms`

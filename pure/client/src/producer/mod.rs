@@ -40,7 +40,7 @@ pub use accumulator::{EnqueueError, Enqueued};
 pub use delivery::{Delivery, RecordLocation, SendError};
 pub use metrics::ProducerMetrics;
 pub use options::{Acks, ProducerOptions};
-pub use partitioner::{Partitioner, Partitioning, of_key as partition_of_key};
+pub use partitioner::{Partitioner, Partitioning, partition_of_key};
 pub use producer_record::ProducerRecord;
 pub use transaction::{Ending, ErrorGroup, TransactionError};
 

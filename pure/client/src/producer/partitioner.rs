@@ -84,7 +84,7 @@ impl Partitioner for RackAware {
         let count = i32::try_from(topic.partitions.len()).unwrap_or(i32::MAX);
         match &self.custom {
             Some(custom) => custom.partition(record, topic),
-            None => Ok(of_key(record.key.as_deref().unwrap_or_default(), count)),
+            None => Ok(partition_of_key(record.key.as_deref().unwrap_or_default(), count)),
         }
     }
 
@@ -153,7 +153,7 @@ pub(super) fn keep_local(waiting: &mut [Option<usize>], is_local: impl Fn(Partit
 }
 
 /// Returns a key's default partition among `count`, using murmur2 as the Java producer does.
-pub fn of_key(key: &[u8], count: i32) -> PartitionIndex {
+pub fn partition_of_key(key: &[u8], count: i32) -> PartitionIndex {
     let positive = i32::try_from(murmur2(key) & 0x7fff_ffff).expect("31 bits fit");
     PartitionIndex(positive % count.max(1))
 }
@@ -192,7 +192,7 @@ mod tests {
         {
             assert_eq!(murmur2(key.as_bytes()).cast_signed(), hash, "{key}");
         }
-        assert!((0..7).contains(&of_key(b"key", 7).0));
+        assert!((0..7).contains(&partition_of_key(b"key", 7).0));
     }
 
     /// The expected hash is from Kafka 4.3.1's `BuiltInPartitioner.partitionForKey` on the same million keys: random
@@ -204,7 +204,7 @@ mod tests {
         for turn in 0..1_000_000 {
             let length = rng.below(41);
             let key: Vec<u8> = (0..length).map(|_| rng.below(256).to_le_bytes()[0]).collect();
-            let partition = of_key(&key, [1, 2, 7, 16, 1000, 100_000][turn % 6]);
+            let partition = partition_of_key(&key, [1, 2, 7, 16, 1000, 100_000][turn % 6]);
             hash = (hash ^ u64::from(partition.0.cast_unsigned())).wrapping_mul(0x0100_0000_01b3);
         }
         assert_eq!(hash, 0x0b8a_9a97_73ce_321c);

@@ -47,7 +47,9 @@ impl<T: Default> TopicState<T> {
         cluster: &mut Cluster,
     ) -> Result<PartitionIndex, String> {
         match (&options.partitioning, &record.key) {
-            (Partitioning::Default, Some(key)) if !options.ignores_keys => Ok(partitioner::of_key(key, self.count)),
+            (Partitioning::Default, Some(key)) if !options.ignores_keys => {
+                Ok(partitioner::partition_of_key(key, self.count))
+            }
             (Partitioning::Default | Partitioning::UniformSticky, _) => Ok(self.stick(now, size, options, cluster)),
             (Partitioning::RoundRobin, _) => Ok(self.round_robin(cluster)),
             (Partitioning::Custom(custom), _) if custom.is_sticky(record) => {

@@ -73,11 +73,6 @@ impl<T: Default> Producer<T> {
         self.transaction.iter_mut().for_each(|transaction| transaction.fail_transaction(error));
     }
 
-    #[deprecated(note = "renamed to `fail_transaction`")]
-    pub fn spoil(&mut self, error: &SendError) {
-        self.fail_transaction(error)
-    }
-
     pub(super) fn drive_transaction(&mut self, now: Now) {
         let Some(transaction) = &self.transaction else { return };
         if let Some(error) = transaction.gives_up() {

@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 use terminal::error::{CliError, suggestion};
 use terminal::session::{DryRun, Session, pair};
 use terminal::table::Table;
-use vltava_client::{Config as Setting, ConfigChange, ConfigSource, Resource, Text};
+use vltava_client::{ConfigChange, ConfigEntry as Setting, ConfigResource, ConfigSource, Text};
 
 actions! {
     /// Configure topics, brokers, groups and client metrics.
@@ -98,14 +98,14 @@ struct Delete {
 
 impl Entity {
     /// The selected resource. Fails if the topic or broker does not exist.
-    async fn resource(&self, session: &Session) -> Result<Resource, CliError> {
+    async fn resource(&self, session: &Session) -> Result<ConfigResource, CliError> {
         let text = |name: &String| Text::from(name.as_str());
         if let Some(name) = &self.topic {
-            return Ok(Resource::Topic(session.topic(name).await?.name));
+            return Ok(ConfigResource::Topic(session.topic(name).await?.name));
         }
         if let Some(id) = self.broker.as_ref().or(self.broker_logger.as_ref()) {
             if self.broker.is_some() && id == "default" {
-                return Ok(Resource::Broker(Text::default()));
+                return Ok(ConfigResource::Broker(Text::default()));
             }
             let known = session.request("describing the cluster", session.client.overview()).await?;
             let ids: Vec<String> = known.brokers.iter().map(|broker| broker.node.to_string()).collect();
@@ -116,26 +116,26 @@ impl Entity {
                 )));
             }
             return Ok(if self.broker.is_some() {
-                Resource::Broker(text(id))
+                ConfigResource::Broker(text(id))
             } else {
-                Resource::BrokerLogger(text(id))
+                ConfigResource::BrokerLogger(text(id))
             });
         }
-        let metrics = self.client_metrics.as_ref().map(|name| Resource::ClientMetrics(text(name)));
-        let group = self.group.as_ref().map(|name| Resource::Group(text(name)));
+        let metrics = self.client_metrics.as_ref().map(|name| ConfigResource::ClientMetrics(text(name)));
+        let group = self.group.as_ref().map(|name| ConfigResource::Group(text(name)));
         Ok(metrics.or(group).expect("one of them is required"))
     }
 }
 
 /// The type and the name of a resource.
-pub fn words(resource: &Resource) -> (&'static str, &str) {
+pub fn words(resource: &ConfigResource) -> (&'static str, &str) {
     match resource {
-        Resource::Topic(name) => ("topic", name),
-        Resource::Broker(name) if name.is_empty() => ("broker", "default"),
-        Resource::Broker(name) => ("broker", name),
-        Resource::BrokerLogger(name) => ("broker-logger", name),
-        Resource::ClientMetrics(name) => ("client-metrics", name),
-        Resource::Group(name) => ("group", name),
+        ConfigResource::Topic(name) => ("topic", name),
+        ConfigResource::Broker(name) if name.is_empty() => ("broker", "default"),
+        ConfigResource::Broker(name) => ("broker", name),
+        ConfigResource::BrokerLogger(name) => ("broker-logger", name),
+        ConfigResource::ClientMetrics(name) => ("client-metrics", name),
+        ConfigResource::Group(name) => ("group", name),
     }
 }
 
@@ -249,7 +249,7 @@ async fn alter(
 /// Alters settings. Deleting an unknown setting is an error, and a setting without effect prints a note.
 pub async fn alter_settings(
     session: &Session,
-    resource: &Resource,
+    resource: &ConfigResource,
     changes: Vec<(Text, ConfigChange)>,
     is_dry_run: bool,
 ) -> Result<(), CliError> {
@@ -267,7 +267,7 @@ pub async fn alter_settings(
     let altered = session.client.alter_configs(resource.clone(), changes, is_dry_run);
     session.request(format!("altering {kind} `{name}`"), altered).await?;
     // The cluster-wide defaults are described only once they are set.
-    let is_default = *resource == Resource::Broker(Text::default());
+    let is_default = *resource == ConfigResource::Broker(Text::default());
     let known = if is_default { session.client.configs(resource.clone()).await.unwrap_or(known) } else { known };
     for config in known.iter().filter(|config| names.iter().any(|name| **name == config.name)) {
         if let Some(why) = config.documentation.as_ref().and_then(|text| text.strip_prefix("Not active: ")) {

@@ -11,7 +11,7 @@ use terminal::kafka::arguments::{Arguments, Syntax, Tool};
 use terminal::kafka::connection::admin;
 use terminal::kafka::output::say;
 use terminal::session::Session;
-use vltava_client::{Config, ConfigChange, ConfigSource, Error, ErrorCode, Resource, Text};
+use vltava_client::{ConfigChange, ConfigEntry, ConfigResource, ConfigSource, Error, ErrorCode, Text};
 
 pub const TOOL: Tool = Tool {
     name: "kafka-configs",
@@ -37,14 +37,14 @@ const SHORTHANDS: &str = "topic client user broker broker-logger ip client-metri
 pub type Entity<'a> = (String, Option<&'a str>);
 
 /// Kafka's plural and singular names of an entity type, and the constructor of its resource.
-type Kind = (&'static str, &'static str, fn(Text) -> Resource);
+type Kind = (&'static str, &'static str, fn(Text) -> ConfigResource);
 
 const KINDS: [Kind; 5] = [
-    ("topics", "topic", Resource::Topic),
-    ("brokers", "broker", Resource::Broker),
-    ("broker-loggers", "broker-logger", Resource::BrokerLogger),
-    ("groups", "group", Resource::Group),
-    ("client-metrics", "client-metric", Resource::ClientMetrics),
+    ("topics", "topic", ConfigResource::Topic),
+    ("brokers", "broker", ConfigResource::Broker),
+    ("broker-loggers", "broker-logger", ConfigResource::BrokerLogger),
+    ("groups", "group", ConfigResource::Group),
+    ("client-metrics", "client-metric", ConfigResource::ClientMetrics),
 ];
 
 fn entities(given: &Arguments) -> Result<Vec<Entity<'_>>, CliError> {
@@ -124,7 +124,8 @@ async fn existing(session: &Session, many: &str) -> Result<Vec<String>, Error> {
         }
     }
     for resource in configured? {
-        if let ("groups", Resource::Group(name)) | ("client-metrics", Resource::ClientMetrics(name)) = (many, resource)
+        if let ("groups", ConfigResource::Group(name)) | ("client-metrics", ConfigResource::ClientMetrics(name)) =
+            (many, resource)
         {
             names.insert(name.to_string());
         }
@@ -161,18 +162,18 @@ async fn describe(
     Ok(())
 }
 
-fn is_own(resource: &Resource, source: ConfigSource) -> bool {
+fn is_own(resource: &ConfigResource, source: ConfigSource) -> bool {
     match resource {
-        Resource::Topic(_) => source == ConfigSource::Topic,
-        Resource::Broker(name) if name.is_empty() => source == ConfigSource::AllBrokers,
-        Resource::Broker(_) => source == ConfigSource::Broker,
-        Resource::BrokerLogger(_) => source == ConfigSource::BrokerLogger,
-        Resource::ClientMetrics(_) => source == ConfigSource::ClientMetrics,
-        Resource::Group(_) => source == ConfigSource::Group,
+        ConfigResource::Topic(_) => source == ConfigSource::Topic,
+        ConfigResource::Broker(name) if name.is_empty() => source == ConfigSource::AllBrokers,
+        ConfigResource::Broker(_) => source == ConfigSource::Broker,
+        ConfigResource::BrokerLogger(_) => source == ConfigSource::BrokerLogger,
+        ConfigResource::ClientMetrics(_) => source == ConfigSource::ClientMetrics,
+        ConfigResource::Group(_) => source == ConfigSource::Group,
     }
 }
 
-fn line(config: &Config) -> String {
+fn line(config: &ConfigEntry) -> String {
     let value = |value: &Option<String>| value.clone().unwrap_or("null".to_owned());
     let synonym = |(name, of, source): &(String, Option<String>, ConfigSource)| {
         format!("{}:{name}={}", sources(*source).1, value(of))

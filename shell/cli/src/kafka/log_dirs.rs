@@ -45,8 +45,9 @@ async fn run(given: &Arguments, session: &Session) -> Result<(), CliError> {
 
 /// With the fields in Kafka's order, for scripts that use grep.
 fn to_json(directory: &LogDir, topics: &[&str]) -> String {
-    let replicas = directory.replicas.iter().filter(|one| topics.is_empty() || topics.contains(&one.spot.0.as_str()));
-    let replicas = replicas.map(|ReplicaSize { spot: topic_partition, size_bytes, offset_lag, is_future }| {
+    let replicas =
+        directory.replicas.iter().filter(|one| topics.is_empty() || topics.contains(&one.partition.0.as_str()));
+    let replicas = replicas.map(|ReplicaSize { partition: topic_partition, size_bytes, offset_lag, is_future }| {
         format!(
             r#"{{"partition":{},"size":{size_bytes},"offsetLag":{offset_lag},"isFuture":{is_future}}}"#,
             json!(name(topic_partition))

@@ -13,7 +13,7 @@ use terminal::kafka::output::say;
 use terminal::output::{name, write_out};
 use terminal::selectors::moment;
 use terminal::session::Session;
-use vltava_client::{ErrorCode, Offset, Refused, TopicPartition};
+use vltava_client::{ApiError, ErrorCode, Offset, TopicPartition};
 
 pub const GET_OFFSETS: Tool = Tool {
     name: "kafka-get-offsets",
@@ -52,7 +52,7 @@ async fn get_offsets(given: &Arguments, session: &Session) -> Result<(), CliErro
             match partition.leader {
                 Some(_) => led.push(topic_partition),
                 None => results
-                    .push((topic_partition, Err(Refused { code: ErrorCode::LEADER_NOT_AVAILABLE, message: None }))),
+                    .push((topic_partition, Err(ApiError { code: ErrorCode::LEADER_NOT_AVAILABLE, message: None }))),
             }
         }
     }
@@ -124,7 +124,7 @@ async fn delete_records(given: &Arguments, session: &Session) -> Result<(), CliE
     confirm_loss(session, before.keys().map(|(topic, _)| topic.as_str()).collect(), "truncating it", false).await?;
     say("Executing records delete operation")?;
     let mut results = session.request("deleting records", session.client.delete_records(before)).await?;
-    let refused = Refused { code: ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, message: None };
+    let refused = ApiError { code: ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, message: None };
     results.extend(unknown.into_keys().map(|partition| (partition, Err(refused.clone()))));
     say("Records delete operation completed:")?;
     for (partition, result) in &results {

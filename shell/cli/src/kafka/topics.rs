@@ -12,8 +12,8 @@ use terminal::output::write_out;
 use terminal::session::Session;
 use terminal::table::printable;
 use vltava_client::{
-    Config, ConfigSource, ErrorCode, NewTopic, NodeId, Partition, Reassignment, Resource, Text, Topic, TopicPartition,
-    Uuid,
+    ConfigEntry, ConfigResource, ConfigSource, ErrorCode, NewTopic, NodeId, Partition, Reassignment, Text, Topic,
+    TopicPartition, Uuid,
 };
 
 const FILTERS: &str =
@@ -151,9 +151,9 @@ async fn describe(
     moving: &BTreeMap<TopicPartition, Reassignment>,
 ) -> Result<String, CliError> {
     let name = &topic.name;
-    let configs = session.client.configs(Resource::Topic(name.clone()));
+    let configs = session.client.configs(ConfigResource::Topic(name.clone()));
     let mut configs = session.request(format!("describing topic `{name}`"), configs).await?;
-    let min_isr = Config::value_of(&configs, "min.insync.replicas").and_then(|it| it.parse().ok()).unwrap_or(1);
+    let min_isr = ConfigEntry::value_of(&configs, "min.insync.replicas").and_then(|it| it.parse().ok()).unwrap_or(1);
     configs.retain(|config| config.source != ConfigSource::Default);
     let reassignment = |partition: &Partition| moving.get(&(name.clone(), partition.index));
     let factor = |partition: &Partition| operations::health::replication_factor(name, partition, moving);

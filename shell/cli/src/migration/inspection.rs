@@ -15,8 +15,8 @@ use std::time::Duration;
 use terminal::error::CliError;
 use terminal::session::{Session, all};
 use vltava_client::{
-    AdminConfig, Client, Config, ConfigSource, Error, ErrorCode, NodeId, Overview, QuorumReplica, Resource, Target,
-    Text,
+    AdminConfig, Client, ConfigEntry, ConfigResource, ConfigSource, Error, ErrorCode, NodeId, Overview, QuorumReplica,
+    Target, Text,
 };
 
 const TOPIC_SETTINGS: [&str; 3] = [MIN_ISR, "remote.storage.enable", "message.format.version"];
@@ -144,7 +144,7 @@ async fn contact(id: NodeId, member: &Member, access: &Access) -> Contact {
         Err(error) => return failed(&format!("cannot connect to {}:{}: {error}", address.0, address.1)),
     };
     // A node rejects the request for another id, which also reveals an address that leads to the wrong node.
-    let configs = client.configs(Resource::broker(id));
+    let configs = client.configs(ConfigResource::broker(id));
     let directories =
         async { if member.broker_address.is_some() { client.log_dirs(id, None).await } else { Ok(Vec::new()) } };
     // Kafka has no health checks.
@@ -156,7 +156,7 @@ async fn contact(id: NodeId, member: &Member, access: &Access) -> Contact {
     let described = configs.as_ref().ok().zip(metadata_version);
     let report = Report {
         kafka_rejections: described.map(|(all, level)| kafka_rejections(all, level)).unwrap_or_default(),
-        incomplete_topics: incomplete.map(|replica| replica.spot.0.to_string()).collect(),
+        incomplete_topics: incomplete.map(|replica| replica.partition.0.to_string()).collect(),
         refused_clients: refusals.map(|issue| issue.message).collect(),
         zookeeper: match (versions.is_zookeeper_broker, versions.is_migrating_from_zookeeper) {
             (true, _) => Some(ZooKeeperUse::Broker),
@@ -168,12 +168,12 @@ async fn contact(id: NodeId, member: &Member, access: &Access) -> Contact {
             .map_err(|error| error.to_string()),
     };
     let directories = directories.map_err(|error| error.to_string());
-    let topics =
-        directories.map(|all| all.into_iter().flat_map(|dir| dir.replicas).map(|replica| replica.spot.0).collect());
+    let topics = directories
+        .map(|all| all.into_iter().flat_map(|dir| dir.replicas).map(|replica| replica.partition.0).collect());
     (Ok(report), topics)
 }
 
-fn kafka_rejections(configs: &[Config], metadata_version: i16) -> Vec<KafkaRejection> {
+fn kafka_rejections(configs: &[ConfigEntry], metadata_version: i16) -> Vec<KafkaRejection> {
     let sources = [
         (ConfigSource::Broker, Source::DynamicBroker),
         (ConfigSource::AllBrokers, Source::DynamicDefaultBroker),
@@ -187,7 +187,7 @@ fn kafka_rejections(configs: &[Config], metadata_version: i16) -> Vec<KafkaRejec
     server::inspect::Settings::described(values).kafka_rejections(metadata_version)
 }
 
-fn settings(configs: Vec<Config>, is_wanted: fn(ConfigSource) -> bool) -> Settings {
+fn settings(configs: Vec<ConfigEntry>, is_wanted: fn(ConfigSource) -> bool) -> Settings {
     configs.into_iter().filter(|config| is_wanted(config.source)).map(|config| (config.name, config.value)).collect()
 }
 

@@ -4,7 +4,7 @@ use crate::transactions;
 use crate::world::{TIMEOUT_MAX, World};
 use std::time::{Duration, Instant};
 use vltava_client::{
-    Client, ConsumerOptions, Error, GroupOptions, PartitionIndex, ProducerOptions, ProducerRecord, Reset,
+    AutoOffsetReset, Client, ConsumerOptions, Error, GroupOptions, PartitionIndex, ProducerOptions, ProducerRecord,
 };
 use vltava_process::poll;
 
@@ -332,7 +332,8 @@ fn a_failback_keeps_what_only_the_primary_has() {
     runtime.block_on(async {
         let client = Client::connect(pair.source.bootstrap()).await.expect("the broker is running");
         let group = Some(GroupOptions { id: "uncommitted".into(), auto_commit_ms: None, ..Default::default() });
-        let consumer = client.consumer(ConsumerOptions { group, reset: Reset::Earliest, ..Default::default() });
+        let consumer =
+            client.consumer(ConsumerOptions { group, reset: AutoOffsetReset::Earliest, ..Default::default() });
         consumer.subscribe(["payments".into()]).await.expect("it has a group");
         assert!(!consumer.poll(TIMEOUT_MAX).await.expect("the topic is readable").is_empty());
         pair.check(&format!("source: {reverse} --exclude-groups audit => have members here & uncommitted & exit 1"));

@@ -40,9 +40,9 @@ impl Client {
         &self,
         node: NodeId,
         partitions: Vec<TopicPartition>,
-        at: OffsetAt,
+        at: OffsetSpec,
     ) -> Result<PartitionResults<Option<Offset>>, Error> {
-        let request = ListOffsets { spots: partitions, at, read_committed: false, timeout_ms: self.timeout_ms() };
+        let request = ListOffsets { partitions, at, read_committed: false, timeout_ms: self.timeout_ms() };
         self.call_once(self.deadline(), Target::Node(node), &request).await
     }
 

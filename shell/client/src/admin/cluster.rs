@@ -22,7 +22,8 @@ impl Client {
             done => return done,
         }
         let overview = self.overview().await?;
-        let brokers = overview.brokers.into_iter().map(|broker| Registered { broker, is_fenced: false }).collect();
+        let brokers =
+            overview.brokers.into_iter().map(|broker| RegisteredBroker { broker, is_fenced: false }).collect();
         let cluster_id = overview.cluster_id.unwrap_or_default();
         Ok(ClusterDescription { cluster_id, controller: overview.controller, brokers })
     }
@@ -119,7 +120,7 @@ impl Client {
     ///
     /// # Errors
     /// [`Error::Unsupported`] if the broker does not support DescribeTopicPartitions.
-    pub async fn eligible(&self, topic: impl Into<Text>) -> Result<Vec<Eligible>, Error> {
+    pub async fn eligible(&self, topic: impl Into<Text>) -> Result<Vec<EligibleLeaderReplicas>, Error> {
         self.eligible_in_pages(topic.into(), PAGE_PARTITIONS).await
     }
 
@@ -151,7 +152,7 @@ impl Client {
     pub async fn reassign(
         &self,
         targets: BTreeMap<TopicPartition, Option<Vec<NodeId>>>,
-    ) -> Result<Vec<(TopicPartition, Refused)>, Error> {
+    ) -> Result<Vec<(TopicPartition, ApiError)>, Error> {
         let timeout_ms = self.timeout_ms();
         self.call(Target::Any, AlterReassignments { targets, allow_replication_factor_change: true, timeout_ms }).await
     }
@@ -160,7 +161,7 @@ impl Client {
     pub async fn move_replicas(
         &self,
         targets: BTreeMap<TopicPartition, Option<Vec<NodeId>>>,
-    ) -> Result<Vec<(TopicPartition, Refused)>, Error> {
+    ) -> Result<Vec<(TopicPartition, ApiError)>, Error> {
         let timeout_ms = self.timeout_ms();
         self.call(Target::Any, AlterReassignments { targets, allow_replication_factor_change: false, timeout_ms }).await
     }
@@ -179,7 +180,7 @@ impl Client {
         unclean: bool,
         partitions: Option<Vec<TopicPartition>>,
     ) -> Result<PartitionResults<()>, Error> {
-        self.call(Target::Any, ElectLeaders { unclean, spots: partitions, timeout_ms: self.timeout_ms() }).await
+        self.call(Target::Any, ElectLeaders { unclean, partitions, timeout_ms: self.timeout_ms() }).await
     }
 
     /// Describes what an unclean election would do for each partition: `None` where logs are not compared.
@@ -261,7 +262,7 @@ impl Client {
     /// node.
     pub async fn is_node(&self, node: NodeId) -> Result<Result<(), String>, Error> {
         // A broker describes only its own configuration.
-        let request = DescribeConfigs(Resource::broker(node));
+        let request = DescribeConfigs(ConfigResource::broker(node));
         let configs = match self.call(Target::Any, request).await {
             Err(Error::Refused(refused)) if refused.code == ErrorCode::INVALID_REQUEST => {
                 return Ok(Err(refused.to_string()));

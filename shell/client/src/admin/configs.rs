@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 
 impl Client {
     /// Returns a resource's configuration, sorted by name.
-    pub async fn configs(&self, resource: Resource) -> Result<Vec<Config>, Error> {
+    pub async fn configs(&self, resource: ConfigResource) -> Result<Vec<ConfigEntry>, Error> {
         self.call(owner(&resource), DescribeConfigs(resource)).await
     }
 
@@ -16,7 +16,7 @@ impl Client {
     ///
     /// # Errors
     /// As for `configs`.
-    pub async fn configs_from(&self, node: NodeId, resource: Resource) -> Result<Vec<Config>, Error> {
+    pub async fn configs_from(&self, node: NodeId, resource: ConfigResource) -> Result<Vec<ConfigEntry>, Error> {
         self.call(Target::Node(node), DescribeConfigs(resource)).await
     }
 
@@ -26,18 +26,18 @@ impl Client {
     /// [`Error::Refused`] with `INVALID_CONFIG` if any change is invalid. None is applied then.
     pub async fn alter_configs(
         &self,
-        resource: Resource,
+        resource: ConfigResource,
         changes: Vec<(Text, ConfigChange)>,
         validate_only: bool,
     ) -> Result<(), Error> {
         // A controller changes its own log levels, but only the active one changes configurations.
-        let is_for_active = self.uses_controllers() && !matches!(resource, Resource::BrokerLogger(_));
+        let is_for_active = self.uses_controllers() && !matches!(resource, ConfigResource::BrokerLogger(_));
         let target = if is_for_active { Target::Controller } else { owner(&resource) };
         self.call(target, AlterConfigs { resource, changes, validate_only }).await
     }
 
     /// Lists the configurable resources. Brokers before Kafka 4.1 list only client metrics subscriptions.
-    pub async fn config_resources(&self) -> Result<Vec<Resource>, Error> {
+    pub async fn config_resources(&self) -> Result<Vec<ConfigResource>, Error> {
         self.call(Target::Any, ListConfigResources).await
     }
 
@@ -61,11 +61,11 @@ impl Client {
 }
 
 /// Only a broker itself serves its own configuration. Any broker serves the other resources.
-fn owner(resource: &Resource) -> Target {
+fn owner(resource: &ConfigResource) -> Target {
     match resource {
-        Resource::Broker(name) | Resource::BrokerLogger(name) => {
+        ConfigResource::Broker(name) | ConfigResource::BrokerLogger(name) => {
             name.parse().map_or(Target::Any, |id| Target::Node(NodeId(id)))
         }
-        Resource::Topic(_) | Resource::Group(_) | Resource::ClientMetrics(_) => Target::Any,
+        ConfigResource::Topic(_) | ConfigResource::Group(_) | ConfigResource::ClientMetrics(_) => Target::Any,
     }
 }

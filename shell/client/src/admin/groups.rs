@@ -46,7 +46,7 @@ impl Client {
         for group_type in types {
             match self.call_coordinator(&id, DescribeGroupOfType(*group_type, id.clone())).await {
                 Err(Error::Unsupported) => {}
-                Err(Error::Refused(Refused {
+                Err(Error::Refused(ApiError {
                     code: ErrorCode::GROUP_ID_NOT_FOUND | ErrorCode::UNSUPPORTED_VERSION,
                     ..
                 })) => {}
@@ -119,7 +119,7 @@ impl Client {
         partitions: Vec<TopicPartition>,
     ) -> Result<PartitionResults<()>, Error> {
         let group = group.into();
-        self.call_coordinator(&group.clone(), DeleteOffsets { group, spots: partitions }).await
+        self.call_coordinator(&group.clone(), DeleteOffsets { group, partitions }).await
     }
 
     /// Removes group members, each given as a member id (empty for a static member) and an instance id. They may
@@ -130,7 +130,7 @@ impl Client {
         &self,
         group: impl Into<Text>,
         members: Vec<(Text, Option<Text>)>,
-    ) -> Result<Vec<(String, Refused)>, Error> {
+    ) -> Result<Vec<(String, ApiError)>, Error> {
         let group = group.into();
         self.call_coordinator(&group.clone(), RemoveMembers { group, members }).await
     }

@@ -63,7 +63,7 @@ impl Client {
         &self,
         topics: &[Text],
         names: &[Text],
-    ) -> Result<Vec<(Text, Result<Vec<Config>, Refused>)>, Error> {
+    ) -> Result<Vec<(Text, Result<Vec<ConfigEntry>, ApiError>)>, Error> {
         let mut all = Vec::new();
         for page in topics.chunks(CONFIG_PAGE_TOPICS) {
             all.extend(

@@ -19,7 +19,7 @@ impl Client {
     pub async fn list_offsets(
         &self,
         partitions: impl IntoIterator<Item = TopicPartition>,
-        at: OffsetAt,
+        at: OffsetSpec,
     ) -> Result<BTreeMap<TopicPartition, Option<Offset>>, Error> {
         self.list_offsets_for(partitions, at, false).await
     }
@@ -28,12 +28,12 @@ impl Client {
     pub(crate) async fn list_offsets_for(
         &self,
         partitions: impl IntoIterator<Item = TopicPartition>,
-        at: OffsetAt,
+        at: OffsetSpec,
         read_committed: bool,
     ) -> Result<BTreeMap<TopicPartition, Option<Offset>>, Error> {
         let timeout_ms = self.timeout_ms();
         let results = self
-            .call_leaders(partitions, |partitions| ListOffsets { spots: partitions, at, read_committed, timeout_ms })
+            .call_leaders(partitions, |partitions| ListOffsets { partitions, at, read_committed, timeout_ms })
             .await?;
         results.into_iter().map(|(partition, result)| Ok((partition, result?))).collect()
     }
@@ -119,7 +119,7 @@ impl Client {
                 let response = match leader {
                     Some(leader) => self.call_once(deadline, Target::Node(leader), &request(partitions)).await,
                     None => {
-                        let refused = Refused { code: ErrorCode::LEADER_NOT_AVAILABLE, message: None };
+                        let refused = ApiError { code: ErrorCode::LEADER_NOT_AVAILABLE, message: None };
                         Ok(partitions.into_iter().map(|partition| (partition, Err(refused.clone()))).collect())
                     }
                 };
@@ -132,7 +132,7 @@ impl Client {
                     }
                 };
                 for (partition, result) in results {
-                    let may_retry = |refused: &Refused| match refused.code {
+                    let may_retry = |refused: &ApiError| match refused.code {
                         ErrorCode::REQUEST_TIMED_OUT => repeats_timeouts && std::time::Instant::now() < deadline,
                         _ => self.may_retry(refused.clone().into(), deadline).is_ok(),
                     };

@@ -40,7 +40,7 @@ impl Client {
         &self,
         group: impl Into<Text>,
         topics: Vec<Text>,
-    ) -> Result<BTreeMap<Text, Result<(), Refused>>, Error> {
+    ) -> Result<BTreeMap<Text, Result<(), ApiError>>, Error> {
         let group = group.into();
         self.call_coordinator(&group.clone(), DeleteShareOffsets { group, topics }).await
     }

@@ -27,12 +27,16 @@ impl Client {
     ) -> Result<PartitionResults<Option<Offset>>, Error> {
         let timeout_ms = self.timeout_ms();
         let request =
-            |partitions| ListOffsets { spots: partitions, at: OffsetAt::Latest, read_committed: false, timeout_ms };
+            |partitions| ListOffsets { partitions, at: OffsetSpec::Latest, read_committed: false, timeout_ms };
         self.call_leaders(partitions, |partitions| request(partitions).at_timestamp(timestamp)).await
     }
 
     /// As `eligible`, with at most `partitions_max` partitions in each response.
-    pub async fn eligible_in_pages(&self, topic: Text, partitions_max: i32) -> Result<Vec<Eligible>, Error> {
+    pub async fn eligible_in_pages(
+        &self,
+        topic: Text,
+        partitions_max: i32,
+    ) -> Result<Vec<EligibleLeaderReplicas>, Error> {
         let (mut all, mut cursor) = (Vec::new(), Some(PartitionIndex(0)));
         while let Some(from) = cursor {
             let request = DescribeEligible { topic: topic.clone(), from }.limited(partitions_max);

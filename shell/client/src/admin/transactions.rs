@@ -63,7 +63,7 @@ impl Client {
     /// Aborts a hanging transaction in one partition, bypassing the coordinator. Its other partitions are not affected.
     pub async fn abort_transaction(&self, partition: TopicPartition, producer: &ActiveProducer) -> Result<(), Error> {
         let request = |partitions| AbortTransaction {
-            spots: partitions,
+            partitions,
             producer_id: producer.id,
             producer_epoch: i16::try_from(producer.epoch).unwrap_or(i16::MAX),
             coordinator_epoch: producer.coordinator_epoch.max(0),

@@ -3,7 +3,7 @@
 use super::Consumer;
 use crate::admin::RETRY_WAIT;
 use crate::error::Error;
-use client::admin::Refused;
+use client::admin::ApiError;
 use client::{CommitError, ErrorCode, Offset, OffsetAndMetadata, Text, TopicPartition};
 use std::collections::BTreeMap;
 use tokio::sync::oneshot;
@@ -35,7 +35,7 @@ impl Consumer {
         let next = Offset(offset.0.saturating_add(1));
         match self.shared.apply(|state, _| (state.engine.store_offset(partition, next), None))? {
             true => Ok(()),
-            false => Err(Error::NotAssigned { spot: partition.clone() }),
+            false => Err(Error::NotAssigned { partition: partition.clone() }),
         }
     }
 
@@ -59,7 +59,7 @@ impl Consumer {
             let result = receiver.await.map_err(|_| Error::Closed)?;
             let is_retriable = match result {
                 Err(CommitError::Failed(failure)) => failure != client::Failure::Unsupported,
-                Err(CommitError::Refused(code)) => Refused { code, message: None }.is_retriable(),
+                Err(CommitError::Refused(code)) => ApiError { code, message: None }.is_retriable(),
                 Err(CommitError::NoMember) | Ok(()) => false,
             };
             if !is_retriable || std::time::Instant::now() >= deadline {

@@ -23,8 +23,8 @@ use crate::error::Error;
 use crate::io_thread::IoThread;
 use crate::options::ConsumerConfig;
 use client::{
-    Consumed, ConsumedRecord, ConsumerMetrics, ConsumerOptions, ErrorCode, GroupMetadata, Instant, Now, Offset, Text,
-    TopicPartition,
+    ConsumedRecord, ConsumerMetrics, ConsumerOptions, ErrorCode, GroupMetadata, Instant, Now, Offset, PartitionRecords,
+    Text, TopicPartition,
 };
 use rebalance::{Change, DetachOnDrop, Listener, PendingCallback};
 use state::{ConsumerState, PollStep};
@@ -274,7 +274,8 @@ impl Consumer {
 
     /// As `poll`, for one record and without a timeout.
     async fn poll_one(&self) -> Result<(TopicPartition, ConsumedRecord), Error> {
-        let first = |runs: Vec<Consumed>| runs.into_iter().find_map(|mut run| Some((run.spot, run.records.pop()?)));
+        let first =
+            |runs: Vec<PartitionRecords>| runs.into_iter().find_map(|mut run| Some((run.spot, run.records.pop()?)));
         self.run_steps(|state, now| state.poll(now, 1, |_, runs| first(runs))).await
     }
 

@@ -3,8 +3,8 @@
 use super::Consumer;
 use super::state::ConsumerState;
 use crate::error::Error;
-use client::admin::OffsetAt;
-use client::{Now, Offset, OffsetAndMetadata, Position, Reset, Timestamp, TopicPartition};
+use client::admin::OffsetSpec;
+use client::{AutoOffsetReset, Now, Offset, OffsetAndMetadata, Position, Timestamp, TopicPartition};
 use std::collections::{BTreeMap, BTreeSet};
 
 impl Consumer {
@@ -21,12 +21,12 @@ impl Consumer {
 
     /// Seeks to the log start offset of each partition.
     pub async fn seek_to_beginning(&self, partitions: impl IntoIterator<Item = TopicPartition>) -> Result<(), Error> {
-        self.seek_to(partitions, Err(Reset::Earliest))
+        self.seek_to(partitions, Err(AutoOffsetReset::Earliest))
     }
 
     /// Seeks to the end of each partition. The offsets are looked up in the background.
     pub async fn seek_to_end(&self, partitions: impl IntoIterator<Item = TopicPartition>) -> Result<(), Error> {
-        self.seek_to(partitions, Err(Reset::Latest))
+        self.seek_to(partitions, Err(AutoOffsetReset::Latest))
     }
 
     /// Takes back polled records. It cannot fail halfway: a partition that was lost meanwhile, like all of a closed
@@ -44,7 +44,7 @@ impl Consumer {
     fn seek_to(
         &self,
         partitions: impl IntoIterator<Item = TopicPartition>,
-        to: Result<Position, Reset>,
+        to: Result<Position, AutoOffsetReset>,
     ) -> Result<(), Error> {
         self.each(partitions, |state, now, partition| {
             state.on_seek(partition);
@@ -71,7 +71,7 @@ impl Consumer {
     ) -> Result<(), Error> {
         for topic_partition in partitions {
             if !self.shared.with(|state, now| act(state, now, &topic_partition))? {
-                return Err(Error::NotAssigned { spot: topic_partition });
+                return Err(Error::NotAssigned { partition: topic_partition });
             }
         }
         Ok(())
@@ -110,7 +110,7 @@ impl Consumer {
         let mut found = BTreeMap::new();
         for time in times.values().collect::<BTreeSet<_>>() {
             let partitions = times.iter().filter(|(_, of)| *of == time).map(|(partition, _)| partition.clone());
-            found.extend(self.client.list_offsets_for(partitions, OffsetAt::Time(*time), self.read_committed).await?);
+            found.extend(self.client.list_offsets_for(partitions, OffsetSpec::Time(*time), self.read_committed).await?);
         }
         Ok(found)
     }
@@ -120,7 +120,7 @@ impl Consumer {
         &self,
         partitions: Vec<TopicPartition>,
     ) -> Result<BTreeMap<TopicPartition, Offset>, Error> {
-        self.ends(partitions, OffsetAt::Earliest).await
+        self.ends(partitions, OffsetSpec::Earliest).await
     }
 
     /// Returns the high watermarks, or the last stable offsets with `isolation.level=read_committed`.
@@ -128,13 +128,13 @@ impl Consumer {
         &self,
         partitions: Vec<TopicPartition>,
     ) -> Result<BTreeMap<TopicPartition, Offset>, Error> {
-        self.ends(partitions, OffsetAt::Latest).await
+        self.ends(partitions, OffsetSpec::Latest).await
     }
 
     async fn ends(
         &self,
         partitions: Vec<TopicPartition>,
-        at: OffsetAt,
+        at: OffsetSpec,
     ) -> Result<BTreeMap<TopicPartition, Offset>, Error> {
         let found = self.client.list_offsets_for(partitions, at, self.read_committed).await?;
         Ok(found.into_iter().filter_map(|(partition, offset)| Some((partition, offset?))).collect())

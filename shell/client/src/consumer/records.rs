@@ -1,11 +1,11 @@
 //! The result of a poll.
 
-use client::{Consumed, ConsumedRecord, Offset, TopicPartition};
+use client::{ConsumedRecord, Offset, PartitionRecords, TopicPartition};
 
 /// The records of one poll, in offset order within each partition. Keys, values and headers share the fetch buffer.
 #[derive(Clone, Debug, Default)]
 pub struct ConsumerRecords {
-    pub(super) runs: Vec<Consumed>,
+    pub(super) runs: Vec<PartitionRecords>,
     pub(super) ends: Vec<(TopicPartition, Offset)>,
 }
 
@@ -24,7 +24,7 @@ impl ConsumerRecords {
 
     /// Returns the records in runs of one partition each. A partition can have several runs, and a run can be empty.
     #[must_use]
-    pub fn partitions(&self) -> &[Consumed] {
+    pub fn partitions(&self) -> &[PartitionRecords] {
         &self.runs
     }
 
@@ -42,8 +42,8 @@ impl ConsumerRecords {
 }
 
 impl IntoIterator for ConsumerRecords {
-    type Item = Consumed;
-    type IntoIter = std::vec::IntoIter<Consumed>;
+    type Item = PartitionRecords;
+    type IntoIter = std::vec::IntoIter<PartitionRecords>;
 
     fn into_iter(self) -> Self::IntoIter {
         self.runs.into_iter()

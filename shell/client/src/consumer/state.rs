@@ -6,7 +6,8 @@ use crate::driver::{Engine, forward};
 use crate::error::Error;
 use crate::panics::{self, Panic};
 use client::{
-    CommitError, Consumed, ConsumerEvent, ConsumerOptions, ErrorCode, Instant, Now, Offset, Text, TopicPartition,
+    CommitError, ConsumerEvent, ConsumerOptions, ErrorCode, Instant, Now, Offset, PartitionRecords, Text,
+    TopicPartition,
 };
 use std::collections::{BTreeMap, HashMap, VecDeque};
 use std::sync::Arc;
@@ -130,7 +131,7 @@ impl ConsumerState {
         &mut self,
         now: Now,
         records_max: usize,
-        ready: impl FnOnce(&mut Self, Vec<Consumed>) -> Option<T>,
+        ready: impl FnOnce(&mut Self, Vec<PartitionRecords>) -> Option<T>,
     ) -> PollStep<T> {
         if let Some(step) = self.listener_step() {
             return step;
@@ -144,7 +145,7 @@ impl ConsumerState {
 
     /// The engine's poll never stays open, because a pending future may never be polled again. A waiting call is woken
     /// at intervals instead, and the application counts as polling only while it responds.
-    pub(super) fn poll_engine(&mut self, now: Now, records_max: usize) -> Vec<Consumed> {
+    pub(super) fn poll_engine(&mut self, now: Now, records_max: usize) -> Vec<PartitionRecords> {
         let polled = if self.events.is_empty() { self.engine.poll_up_to(now, records_max) } else { Vec::new() };
         self.engine.end_poll(now);
         self.take_events();
@@ -170,15 +171,15 @@ impl ConsumerState {
     pub(super) fn on_event<T>(&mut self, event: ConsumerEvent) -> PollStep<T> {
         PollStep::Failed(match event {
             ConsumerEvent::Assigned { added, .. } => return self.begin_callback(Change::Assigned, added),
-            ConsumerEvent::Revoked { spots } => return self.begin_callback(Change::Revoked, spots),
-            ConsumerEvent::Lost { spots } => return self.begin_callback(Change::Lost, spots),
-            ConsumerEvent::Stuck { spot, position, code: ErrorCode::OFFSET_OUT_OF_RANGE } => {
-                Error::OutOfRange { spot, position }
+            ConsumerEvent::Revoked { partitions } => return self.begin_callback(Change::Revoked, partitions),
+            ConsumerEvent::Lost { partitions } => return self.begin_callback(Change::Lost, partitions),
+            ConsumerEvent::Stuck { partition, position, code: ErrorCode::OFFSET_OUT_OF_RANGE } => {
+                Error::OutOfRange { partition, position }
             }
-            ConsumerEvent::Stuck { spot, position, code } => Error::Unreadable { spot, position, code },
-            ConsumerEvent::NoOffset { spot } => Error::NoOffset { spot },
-            ConsumerEvent::Truncated { spot, position, diverged_at } => {
-                Error::Truncated { spot, position, diverged_at }
+            ConsumerEvent::Stuck { partition, position, code } => Error::Unreadable { partition, position, code },
+            ConsumerEvent::NoOffset { partition } => Error::NoOffset { partition },
+            ConsumerEvent::Truncated { partition, position, diverged_at } => {
+                Error::Truncated { partition, position, diverged_at }
             }
             ConsumerEvent::Refused { code, message } => {
                 let group = self.group.as_deref().unwrap_or_default();
@@ -199,13 +200,14 @@ impl ConsumerState {
     }
 
     /// Forgets the unreported errors at a partition's position, after that was moved.
-    pub(super) fn on_seek(&mut self, partition: &TopicPartition) {
+    pub(super) fn on_seek(&mut self, moved: &TopicPartition) {
         use ConsumerEvent::{NoOffset, Stuck, Truncated};
         self.take_events();
-        self.reported_ends.remove(partition);
-        self.events.retain(
-            |it| !matches!(it, Stuck { spot, .. } | NoOffset { spot } | Truncated { spot, .. } if spot == partition),
-        );
+        self.reported_ends.remove(moved);
+        self.events.retain(|event| match event {
+            Stuck { partition, .. } | NoOffset { partition } | Truncated { partition, .. } => partition != moved,
+            _ => true,
+        });
     }
 }
 
@@ -216,10 +218,10 @@ fn is_rebalance(event: &ConsumerEvent) -> bool {
 fn trace(group: &str, event: &ConsumerEvent) {
     if let ConsumerEvent::Assigned { added, .. } = event {
         tracing::debug!(group, partitions = ?added, "partitions assigned");
-    } else if let ConsumerEvent::Revoked { spots } = event {
-        tracing::debug!(group, partitions = ?spots, "partitions revoked");
-    } else if let ConsumerEvent::Lost { spots } = event {
-        tracing::debug!(group, partitions = ?spots, "partitions lost");
+    } else if let ConsumerEvent::Revoked { partitions } = event {
+        tracing::debug!(group, ?partitions, "partitions revoked");
+    } else if let ConsumerEvent::Lost { partitions } = event {
+        tracing::debug!(group, ?partitions, "partitions lost");
     } else if let ConsumerEvent::Committed { offsets, result, .. } = event {
         tracing::debug!(group, ?offsets, ?result, "commit completed");
     }

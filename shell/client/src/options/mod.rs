@@ -56,7 +56,7 @@ pub use table::{ADMIN, CONSUMER, Definition, PRODUCER, SHARE_CONSUMER};
 /// # }
 /// ```
 #[derive(Clone, Debug, Default)]
-pub struct Config<O> {
+pub struct ClientConfig<O> {
     /// The typed options, which can be changed after parsing.
     pub options: O,
     pub(crate) dialer: Dialer,
@@ -65,17 +65,22 @@ pub struct Config<O> {
 }
 
 /// The configuration of a [`Producer`](crate::Producer).
-pub type ProducerConfig = Config<ProducerOptions>;
+pub type ProducerConfig = ClientConfig<ProducerOptions>;
 /// The configuration of a [`Consumer`](crate::Consumer).
-pub type ConsumerConfig = Config<ConsumerOptions>;
+pub type ConsumerConfig = ClientConfig<ConsumerOptions>;
 /// The configuration of a [`ShareConsumer`](crate::ShareConsumer).
-pub type ShareConsumerConfig = Config<ShareConsumerOptions>;
+pub type ShareConsumerConfig = ClientConfig<ShareConsumerOptions>;
 /// The configuration of an admin [`Client`](crate::Client).
-pub type AdminConfig = Config<Options>;
+pub type AdminConfig = ClientConfig<Options>;
 
-impl<O> From<O> for Config<O> {
-    fn from(options: O) -> Config<O> {
-        Config { options, dialer: Dialer::default(), stores_offsets_manually: false, reports_partition_ends: false }
+impl<O> From<O> for ClientConfig<O> {
+    fn from(options: O) -> ClientConfig<O> {
+        ClientConfig {
+            options,
+            dialer: Dialer::default(),
+            stores_offsets_manually: false,
+            reports_partition_ends: false,
+        }
     }
 }
 
@@ -84,27 +89,27 @@ impl ConsumerConfig {
     /// background. This is librdkafka's `enable.auto.offset.store=false`.
     #[must_use]
     pub fn store_offsets_manually(self) -> ConsumerConfig {
-        Config { stores_offsets_manually: true, ..self }
+        ClientConfig { stores_offsets_manually: true, ..self }
     }
 
     /// Reports each time that the consumer reaches the end of a partition. This is librdkafka's
     /// `enable.partition.eof=true`.
     #[must_use]
     pub fn report_partition_ends(self) -> ConsumerConfig {
-        Config { reports_partition_ends: true, ..self }
+        ClientConfig { reports_partition_ends: true, ..self }
     }
 }
 
 #[allow(private_bounds)]
-impl<O: Kind> Config<O> {
+impl<O: Kind> ClientConfig<O> {
     /// Parses pairs of Kafka option names and values. Other options keep their defaults.
     ///
     /// # Errors
     /// [`Error::BadOption`] if an option is unknown, invalid, unsupported or in conflict with another.
     pub fn from_map<K: AsRef<str>, V: AsRef<str>>(
         options: impl IntoIterator<Item = (K, V)>,
-    ) -> Result<Config<O>, Error> {
-        Config::from_settings(Settings::read(O::CLIENTS, options)?)
+    ) -> Result<ClientConfig<O>, Error> {
+        ClientConfig::from_settings(Settings::read(O::CLIENTS, options)?)
     }
 
     /// Like [`from_map`](Self::from_map), with the option names and defaults of librdkafka and rust-rdkafka. Keys stay in
@@ -158,29 +163,29 @@ impl<O: Kind> Config<O> {
     /// [`Error::BadOption`] also for an option that has no equivalent, unless it has its default value.
     pub fn from_librdkafka<K: AsRef<str>, V: AsRef<str>>(
         options: impl IntoIterator<Item = (K, V)>,
-    ) -> Result<Config<O>, Error> {
+    ) -> Result<ClientConfig<O>, Error> {
         let owned = |(name, value): (K, V)| (name.as_ref().trim().to_owned(), value.as_ref().trim().to_owned());
         let options = Vec::from_iter(options.into_iter().map(owned));
-        Config::from_settings(librdkafka::parse(O::CLIENTS, &options).map_err(Error::BadOption)?)
+        ClientConfig::from_settings(librdkafka::parse(O::CLIENTS, &options).map_err(Error::BadOption)?)
     }
 
-    fn from_settings(mut settings: Settings) -> Result<Config<O>, Error> {
+    fn from_settings(mut settings: Settings) -> Result<ClientConfig<O>, Error> {
         let Settings { stores_offsets_manually, reports_partition_ends, .. } = settings;
         let mut dialer = settings.dialer.clone();
         let security = std::mem::take(&mut settings.security);
         security.secure(&mut dialer, &settings.given, &settings.cluster.bootstrap).map_err(Error::BadOption)?;
         let options = O::build(settings).map_err(Error::BadOption)?;
-        Ok(Config { options, dialer, stores_offsets_manually, reports_partition_ends })
+        Ok(ClientConfig { options, dialer, stores_offsets_manually, reports_partition_ends })
     }
 
     /// Like [`from_map`](Self::from_map), for text in `.properties` syntax.
-    pub fn from_text(text: &str) -> Result<Config<O>, Error> {
-        Config::from_map(properties::parse(text).map_err(Error::BadOption)?)
+    pub fn from_text(text: &str) -> Result<ClientConfig<O>, Error> {
+        ClientConfig::from_map(properties::parse_options(text).map_err(Error::BadOption)?)
     }
 
     /// Like [`from_map`](Self::from_map), for a `.properties` file.
-    pub fn from_file(path: impl AsRef<Path>) -> Result<Config<O>, Error> {
-        Config::from_map(read_properties(path)?)
+    pub fn from_file(path: impl AsRef<Path>) -> Result<ClientConfig<O>, Error> {
+        ClientConfig::from_map(read_properties(path)?)
     }
 
     /// Adds `security.protocol`, `ssl.*` and `sasl.*` options to a configuration.
@@ -200,7 +205,7 @@ impl<O: Kind> Config<O> {
     pub fn secured<K: AsRef<str>, V: AsRef<str>>(
         mut self,
         options: impl IntoIterator<Item = (K, V)>,
-    ) -> Result<Config<O>, Error> {
+    ) -> Result<ClientConfig<O>, Error> {
         let mut settings = Settings::read(ADMIN, options)?;
         let is_other = |name: &&&str| !["security.", "ssl.", "sasl."].iter().any(|known| name.starts_with(known));
         if let Some(other) = settings.given.iter().find(is_other) {
@@ -217,7 +222,7 @@ impl<O: Kind> Config<O> {
     ///
     /// # Errors
     /// [`Error::BadOption`] unless `sasl.mechanism` is `OAUTHBEARER`.
-    pub fn token_supplier(mut self, supplier: impl TokenSupplier) -> Result<Config<O>, Error> {
+    pub fn token_supplier(mut self, supplier: impl TokenSupplier) -> Result<ClientConfig<O>, Error> {
         match self.dialer.login.as_mut().and_then(Arc::get_mut) {
             Some(login) if login.mechanism == SaslMechanism::OAuthBearer => {
                 login.source = Source::Supplier(IsolatedSupplier::new(supplier))
@@ -234,7 +239,7 @@ impl<O: Kind> Config<O> {
     /// Authenticates with a password, or with a token for OAUTHBEARER. Unlike options, these values are taken literally:
     /// they are not trimmed, and config providers do not resolve them, so they may come from an untrusted user.
     #[doc(hidden)]
-    pub fn with_credentials(mut self, mechanism: &str, username: &str, secret: &str) -> Result<Config<O>, Error> {
+    pub fn with_credentials(mut self, mechanism: &str, username: &str, secret: &str) -> Result<ClientConfig<O>, Error> {
         let login = SaslMechanism::named(mechanism)
             .and_then(|mechanism| Login::of_user(mechanism, username.to_owned(), secret.to_owned()));
         let unknown = || Error::BadOption(format!("the SASL mechanism `{mechanism}` takes no password or token"));
@@ -246,11 +251,6 @@ impl<O: Kind> Config<O> {
     #[doc(hidden)]
     pub fn redirect(&mut self, advertised: (String, u16), to: std::net::SocketAddr) {
         self.dialer.redirect = Some((advertised, to));
-    }
-
-    #[deprecated(note = "renamed to `with_credentials`")]
-    pub fn signed_in(self, mechanism: &str, username: &str, secret: &str) -> Result<Config<O>, Error> {
-        self.with_credentials(mechanism, username, secret)
     }
 
     /// Validates the configuration, and returns the options and the dialer to start a client with.
@@ -276,8 +276,9 @@ impl<O: Kind> Config<O> {
 /// [`Error::BadOption`] if the file cannot be read or parsed.
 pub fn read_properties(path: impl AsRef<Path>) -> Result<Vec<(String, String)>, Error> {
     let path = path.as_ref();
-    let text = properties::read(path);
-    text.and_then(|text| properties::parse(&text)).map_err(|why| Error::BadOption(format!("{}: {why}", path.display())))
+    let text = properties::read_properties_text(path);
+    text.and_then(|text| properties::parse_options(&text))
+        .map_err(|why| Error::BadOption(format!("{}: {why}", path.display())))
 }
 
 /// The options of one kind of client.

@@ -19,7 +19,7 @@ pub(crate) fn read_at_most(path: &Path, bytes_max: u64) -> Result<Option<Vec<u8>
 }
 
 /// The text of a properties file with `\n` line ends. A line that is not UTF-8 is read as Latin-1, as Java does.
-pub fn read(path: &Path) -> Result<String, String> {
+pub fn read_properties_text(path: &Path) -> Result<String, String> {
     let bytes = read_bytes(path)?;
     if bytes.contains(&0) {
         return Err("the file is UTF-16 or binary; save it as UTF-8".to_owned());
@@ -47,9 +47,9 @@ pub struct Property {
 }
 
 /// The names and values. As in Java, the last value of a repeated name wins.
-pub fn parse(text: &str) -> Result<Vec<(String, String)>, String> {
+pub fn parse_options(text: &str) -> Result<Vec<(String, String)>, String> {
     let mut options = Vec::new();
-    for Property { name, value, .. } in entries(text)? {
+    for Property { name, value, .. } in parse_properties(text)? {
         options.retain(|(known, _)| *known != name);
         options.push((name, value));
     }
@@ -57,7 +57,7 @@ pub fn parse(text: &str) -> Result<Vec<(String, String)>, String> {
 }
 
 /// Parses Java's properties syntax. An error has the line number and quotes nothing, because any text may be part of a secret.
-pub fn entries(text: &str) -> Result<Vec<Property>, String> {
+pub fn parse_properties(text: &str) -> Result<Vec<Property>, String> {
     let mut entries = Vec::new();
     let text = normalize(text);
     let mut lines = text.lines().zip(1..);
@@ -163,7 +163,7 @@ mod tests {
         let text = "# a comment\n! another\n\nlinger.ms=5\n batch.size : 1 \\\n   000\nacks all\nempty=\nbare\n\
                     path=C:\\\\logs\\u00e9\nsasl.jaas.config=A required \\\n  user=\"x=y\";\nlinger.ms=7\n\
                     a\\ b\\=c=d=e";
-        let read = parse(text).expect("it is right");
+        let read = parse_options(text).expect("it is right");
         let expected = [
             ("batch.size", "1 000"),
             ("acks", "all"),
@@ -175,10 +175,10 @@ mod tests {
             ("a b=c", "d=e"),
         ];
         assert_eq!(read, expected.map(|(name, value)| (name.to_owned(), value.to_owned())));
-        assert!(parse("x=\\u12").expect_err("it is wrong").contains("invalid \\u escape"));
-        assert_eq!(parse("x=\\ud83d\\ude00\\u0041\\u0042").expect("it is a surrogate pair")[0].1, "😀AB");
+        assert!(parse_options("x=\\u12").expect_err("it is wrong").contains("invalid \\u escape"));
+        assert_eq!(parse_options("x=\\ud83d\\ude00\\u0041\\u0042").expect("it is a surrogate pair")[0].1, "😀AB");
         for unpaired in ["x=\\ud83d", "x=\\ud83d\\u0041", "x=\\ude00"] {
-            assert!(parse(unpaired).expect_err(unpaired).contains("invalid \\u escape"));
+            assert!(parse_options(unpaired).expect_err(unpaired).contains("invalid \\u escape"));
         }
     }
 }

@@ -104,7 +104,7 @@ impl Providers {
     }
 
     fn property(&self, provider: &str, path: &str, key: &str) -> Result<String, String> {
-        let properties = properties::parse(&properties::read(&self.allowed(provider, path)?)?)?;
+        let properties = properties::parse_options(&properties::read_properties_text(&self.allowed(provider, path)?)?)?;
         let found = properties.into_iter().find(|(name, _)| name == key);
         found.map(|(_, value)| value).ok_or_else(|| "the file has no such key".to_owned())
     }

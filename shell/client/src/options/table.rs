@@ -6,7 +6,9 @@ use super::{Settings, partitioner_registry};
 use crate::admin::addresses;
 use crate::security::kerberos::Renewal;
 use crate::security::{Kind as StoreKind, Secret, ssl_options, tls};
-use client::{AcknowledgementMode, Acks, AcquireMode, Assignor, Codec, GroupProtocol, Reset, SaslMechanism, Text};
+use client::{
+    AcknowledgementMode, Acks, AcquireMode, Assignor, AutoOffsetReset, Codec, GroupProtocol, SaslMechanism, Text,
+};
 
 /// Selects producer options in [`definitions`](crate::definitions).
 pub const PRODUCER: u8 = 1;
@@ -297,11 +299,18 @@ fn assignor(name: &str) -> Result<Assignor, String> {
     Assignor::parse(name).ok_or_else(|| why.to_owned())
 }
 
-fn reset(text: &str) -> Result<Reset, String> {
+fn reset(text: &str) -> Result<AutoOffsetReset, String> {
     match text.strip_prefix("by_duration:") {
-        Some(span) => duration_ms(span).map(Reset::ByDuration),
-        None => choice(text, &[("latest", Reset::Latest), ("earliest", Reset::Earliest), ("none", Reset::None)])
-            .map_err(|why| format!("{why}, or `by_duration:` with a duration such as PT1H")),
+        Some(span) => duration_ms(span).map(AutoOffsetReset::ByDuration),
+        None => choice(
+            text,
+            &[
+                ("latest", AutoOffsetReset::Latest),
+                ("earliest", AutoOffsetReset::Earliest),
+                ("none", AutoOffsetReset::None),
+            ],
+        )
+        .map_err(|why| format!("{why}, or `by_duration:` with a duration such as PT1H")),
     }
 }
 

@@ -1,6 +1,6 @@
 //! Passes records to the engine, at once or through their topic's [waiting queue](super::waiting).
 
-use super::delivery::{Batch, Callback, DeliveryFuture, TrySendError, Undelivered};
+use super::delivery::{Batch, Callback, DeliveryError, DeliveryFuture, TrySendError};
 use super::state::{ProducerState, failed};
 use super::waiting::{CHECK_INTERVAL_MS, Entry, Kind, Origin, PendingSend, is_missing};
 use crate::error::Error;
@@ -96,7 +96,7 @@ impl ProducerState {
         if is_too_large || !self.waiting.contains_key(&record.topic) {
             match self.offer_accepted(now, &record, &mut None) {
                 Ok(Ok(future)) => return Ok(future),
-                Ok(Err(error)) => return Err(TrySendError::Failed(Undelivered { error, record: Box::new(record) })),
+                Ok(Err(error)) => return Err(TrySendError::Failed(DeliveryError { error, record: Box::new(record) })),
                 Err(EnqueueError::Full) => return Err(TrySendError::Full(Box::new(record))),
                 Err(EnqueueError::Unknown(_) | EnqueueError::Refused(_)) => {}
             }

@@ -11,29 +11,29 @@ use std::task::{Context, Poll, Waker};
 /// The error of [`Producer::deliver`](crate::Producer::deliver).
 #[derive(Clone, Debug)]
 #[non_exhaustive]
-pub struct Undelivered {
+pub struct DeliveryError {
     /// The cause of the failure.
     pub error: Error,
     /// The record, for a retry or a dead-letter queue.
     pub record: Box<ProducerRecord>,
 }
 
-impl std::fmt::Display for Undelivered {
+impl std::fmt::Display for DeliveryError {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         write!(f, "a record for {} was not delivered: {}", self.record.topic, self.error)
     }
 }
 
-impl std::error::Error for Undelivered {
+impl std::error::Error for DeliveryError {
     fn source(&self) -> Option<&(dyn std::error::Error + 'static)> {
         Some(&self.error)
     }
 }
 
 /// Discards the record, so that `?` works in functions that return [`Error`].
-impl From<Undelivered> for Error {
-    fn from(undelivered: Undelivered) -> Error {
-        undelivered.error
+impl From<DeliveryError> for Error {
+    fn from(failure: DeliveryError) -> Error {
+        failure.error
     }
 }
 
@@ -43,7 +43,7 @@ pub enum TrySendError {
     /// `buffer.memory` is full. Try again after earlier records are acknowledged.
     Full(Box<ProducerRecord>),
     /// Trying again will not help, for example because the record is too large.
-    Failed(Undelivered),
+    Failed(DeliveryError),
 }
 
 impl std::fmt::Display for TrySendError {
@@ -52,7 +52,7 @@ impl std::fmt::Display for TrySendError {
             TrySendError::Full(record) => {
                 write!(f, "a record for {} was not sent: buffer.memory is full", record.topic)
             }
-            TrySendError::Failed(undelivered) => undelivered.fmt(f),
+            TrySendError::Failed(failure) => failure.fmt(f),
         }
     }
 }
@@ -64,7 +64,7 @@ impl From<TrySendError> for Error {
     fn from(error: TrySendError) -> Error {
         match error {
             TrySendError::Full(_) => Error::TimedOut { problem: Some(error.to_string()) },
-            TrySendError::Failed(undelivered) => undelivered.error,
+            TrySendError::Failed(failure) => failure.error,
         }
     }
 }

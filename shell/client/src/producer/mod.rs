@@ -6,7 +6,7 @@ mod state;
 mod transactions;
 mod waiting;
 
-pub use delivery::{DeliveryFuture, RecordMetadata, TrySendError, Undelivered};
+pub use delivery::{DeliveryError, DeliveryFuture, RecordMetadata, TrySendError};
 
 use crate::clock::Clock;
 use crate::connector::Dialer;
@@ -121,7 +121,7 @@ impl Producer {
         let mut take = || record.take().expect("a command fails only if it does not run");
         let result = self.shared.apply(|sender, now| (sender.try_send(now, take()), None));
         let result =
-            result.unwrap_or_else(|error| Err(TrySendError::Failed(Undelivered { error, record: Box::new(take()) })));
+            result.unwrap_or_else(|error| Err(TrySendError::Failed(DeliveryError { error, record: Box::new(take()) })));
         if let Some(span) = span {
             end_span(span, result.as_ref().map_err(|error| error.clone().into()));
         }
@@ -143,15 +143,15 @@ impl Producer {
     /// ```
     ///
     /// # Errors
-    /// [`Undelivered`], with the record and any error of `send` or its future. After [`Error::TimedOut`], the record
+    /// [`DeliveryError`], with the record and any error of `send` or its future. After [`Error::TimedOut`], the record
     /// may still have been stored.
-    pub async fn deliver(&self, record: ProducerRecord) -> Result<RecordMetadata, Undelivered> {
+    pub async fn deliver(&self, record: ProducerRecord) -> Result<RecordMetadata, DeliveryError> {
         // Keys and values are shared, not copied.
         let stored = match self.send(record.clone()).await {
             Ok(future) => future.await,
             Err(error) => Err(error),
         };
-        stored.map_err(|error| Undelivered { error, record: Box::new(record) })
+        stored.map_err(|error| DeliveryError { error, record: Box::new(record) })
     }
 
     /// Like [`send`](Producer::send), with a delivery callback. It is called exactly once, even if the record cannot be

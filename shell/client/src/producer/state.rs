@@ -5,7 +5,7 @@ use super::waiting::{Entry, Queue};
 use crate::connection::Cause;
 use crate::driver::{Engine, forward};
 use crate::error::Error;
-use client::admin::Refused;
+use client::admin::ApiError;
 use client::{Call, Delivery, Ending, Instant, Now, ProducerOptions, SendError, Text, TransactionError};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -14,7 +14,7 @@ use tokio::sync::{Notify, oneshot};
 
 pub(super) fn failed(error: SendError, last_problem: Option<&str>) -> Error {
     match error {
-        SendError::Refused { code, message } => Error::Refused(Refused { code, message }),
+        SendError::Refused { code, message } => Error::Refused(ApiError { code, message }),
         SendError::TimedOut { .. } => Error::TimedOut { problem: last_problem.map(ToOwned::to_owned) },
         SendError::Aborted => Error::Closed,
         SendError::Transaction(error) => Error::Transaction(error),

@@ -34,11 +34,6 @@ impl<'a> Certificate<'a> {
         self.parsed.validity().not_after.timestamp()
     }
 
-    #[deprecated(note = "renamed to `not_after`")]
-    pub fn ends(&self) -> i64 {
-        self.not_after()
-    }
-
     pub fn is_self_signed(&self) -> bool {
         self.issued(self)
     }
@@ -46,11 +41,6 @@ impl<'a> Certificate<'a> {
     /// Whether `other` names this certificate's subject as its issuer. Verifies no signature.
     pub(super) fn issued(&self, other: &Certificate<'_>) -> bool {
         self.parsed.subject().as_raw() == other.parsed.issuer().as_raw()
-    }
-
-    #[deprecated(note = "renamed to `is_self_signed`")]
-    pub fn signs_itself(&self) -> bool {
-        self.is_self_signed()
     }
 
     pub fn check_time(&self, now: UnixTime) -> Result<(), CertificateError> {

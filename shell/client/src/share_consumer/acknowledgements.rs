@@ -2,7 +2,7 @@
 
 use super::ShareConsumer;
 use crate::error::Error;
-use client::admin::Refused;
+use client::admin::ApiError;
 use client::{AcknowledgeError, AcknowledgeType, ErrorCode, Offset, ShareRecord, TopicPartition, UsageError};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -100,7 +100,7 @@ pub(super) fn usage_error(error: UsageError) -> Error {
 
 pub(super) fn acknowledge_error(error: AcknowledgeError, problem: Option<&String>) -> Error {
     match error {
-        AcknowledgeError::Rejected(Refused { code: code @ ErrorCode::INVALID_RECORD_STATE, message }) => {
+        AcknowledgeError::Rejected(ApiError { code: code @ ErrorCode::INVALID_RECORD_STATE, message }) => {
             let reason = message.unwrap_or_else(|| "the record is not locked by this member".to_owned());
             let hint = "if its lock expired, renew it, poll fewer records or increase share.record.lock.duration.ms";
             Error::refused(code, &format!("{}; {hint}", reason.trim_end_matches('.')))

@@ -4,7 +4,7 @@ use super::acknowledgements::{AcknowledgementResult, CommitResults, acknowledge_
 use crate::connection::Cause;
 use crate::driver::{Engine, forward};
 use crate::error::Error;
-use client::admin::Refused;
+use client::admin::ApiError;
 use client::{Acknowledged, Now, ShareConsumerOptions, ShareEvent, ShareRecord, Text};
 use std::collections::{BTreeSet, HashMap, VecDeque};
 use std::sync::Arc;
@@ -128,7 +128,7 @@ impl ShareState {
     }
 }
 
-fn failed(action: &str, error: Refused) -> Error {
+fn failed(action: &str, error: ApiError) -> Error {
     let reason = error.message.map(|message| format!(": {message}")).unwrap_or_default();
     Error::refused(error.code, &format!("failed to {action}{reason}"))
 }

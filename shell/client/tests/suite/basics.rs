@@ -4,8 +4,8 @@ use crate::harness::*;
 use std::collections::BTreeMap;
 use std::time::Instant;
 use vltava_client::{
-    Assignor, Client, ConfigChange, ConsumerOptions, Error, ErrorCode, GroupOptions, Offset, OffsetAt, ProducerRecord,
-    Reset, Resource, Timestamp,
+    Assignor, AutoOffsetReset, Client, ConfigChange, ConfigResource, ConsumerOptions, Error, ErrorCode, GroupOptions,
+    Offset, OffsetSpec, ProducerRecord, Timestamp,
 };
 
 #[test]
@@ -14,19 +14,19 @@ fn list_offsets_by_timestamp_and_seek() {
         let at = |ms| ProducerRecord { timestamp: Some(Timestamp(ms)), ..record(0, "x") };
         assert_eq!(produce(&client, vec![at(1000), at(3000), at(2000)]).await?, [0, 1, 2].map(Offset));
         for (place, offset) in [
-            (OffsetAt::Earliest, Some(0)),
-            (OffsetAt::Latest, Some(3)),
-            (OffsetAt::Time(Timestamp(1500)), Some(1)),
-            (OffsetAt::Time(Timestamp(9000)), None),
-            (OffsetAt::MaxTimestamp, Some(1)),
+            (OffsetSpec::Earliest, Some(0)),
+            (OffsetSpec::Latest, Some(3)),
+            (OffsetSpec::Time(Timestamp(1500)), Some(1)),
+            (OffsetSpec::Time(Timestamp(9000)), None),
+            (OffsetSpec::MaxTimestamp, Some(1)),
         ] {
             let Some(found) = if_known(client.list_offsets([topic_partition(0)], place).await)? else {
-                assert_eq!(place, OffsetAt::MaxTimestamp, "Kafka before 3.0 knows the others");
+                assert_eq!(place, OffsetSpec::MaxTimestamp, "Kafka before 3.0 knows the others");
                 continue;
             };
             assert_eq!(found, BTreeMap::from([(topic_partition(0), offset.map(Offset))]), "{place:?}");
         }
-        let nowhere = client.list_offsets([topic_partition(7)], OffsetAt::Latest).await;
+        let nowhere = client.list_offsets([topic_partition(7)], OffsetSpec::Latest).await;
         assert_eq!(
             nowhere.expect_err("there is no such partition").code(),
             Some(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION)
@@ -53,7 +53,8 @@ fn a_group_resumes_from_altered_offsets() {
                 assignors: vec![assignor],
                 ..GroupOptions::default()
             };
-            let options = ConsumerOptions { group: Some(group), reset: Reset::Earliest, ..ConsumerOptions::default() };
+            let options =
+                ConsumerOptions { group: Some(group), reset: AutoOffsetReset::Earliest, ..ConsumerOptions::default() };
             let consumer = client.consumer(options);
             consumer.subscribe([topic()]).await?;
             let mut values: Vec<_> = read(&consumer, 2).await?.into_iter().map(|record| record.value).collect();
@@ -76,7 +77,8 @@ fn commit_succeeds_only_after_joining_the_group() {
     with_client(async |client| {
         produce(&client, vec![record(0, "a"), record(1, "b")]).await?;
         let group = GroupOptions { id: readers(), auto_commit_ms: None, ..GroupOptions::default() };
-        let options = ConsumerOptions { group: Some(group), reset: Reset::Earliest, ..ConsumerOptions::default() };
+        let options =
+            ConsumerOptions { group: Some(group), reset: AutoOffsetReset::Earliest, ..ConsumerOptions::default() };
         let consumer = client.consumer(options);
         consumer.subscribe([topic()]).await?;
         let early = consumer.commit(BTreeMap::from([(topic_partition(0), Offset(1))])).await;
@@ -96,7 +98,7 @@ fn commit_succeeds_only_after_joining_the_group() {
 fn errors_include_the_brokers_message() {
     with_client(async |client| {
         let set = vec![("max.message.bytes".into(), ConfigChange::Set("100".into()))];
-        if if_known(client.alter_configs(Resource::Topic(topic()), set, false).await)?.is_none() {
+        if if_known(client.alter_configs(ConfigResource::Topic(topic()), set, false).await)?.is_none() {
             return Ok(());
         }
         let long = Box::leak("x".repeat(200).into_boxed_str());
@@ -113,7 +115,7 @@ fn errors_include_the_brokers_message() {
         let absent = client.topic("no-such-topic").await.expect_err("it was not created");
         assert_eq!(absent.code(), Some(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION));
         let node = client.overview().await?.brokers[0].node.0.to_string();
-        let brokers = client.configs(Resource::Broker(node.into())).await?;
+        let brokers = client.configs(ConfigResource::Broker(node.into())).await?;
         assert!(brokers.iter().any(|config| config.name == "log.retention.hours"), "{brokers:?}");
         Ok(())
     });

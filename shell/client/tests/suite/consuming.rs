@@ -8,8 +8,9 @@ use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 use vltava_client::serial::{TypedConsumer, read_bytes, read_json};
 use vltava_client::{
-    Assignor, Client, Consumer, ConsumerConfig, ConsumerOptions, Error, ErrorCode, GroupOptions, GroupProtocol, Offset,
-    PartitionIndex, ProducerRecord, RebalanceFuture, RebalanceListener, RecordStream, Reset, Timestamp, TopicPartition,
+    Assignor, AutoOffsetReset, Client, Consumer, ConsumerConfig, ConsumerOptions, Error, ErrorCode, GroupOptions,
+    GroupProtocol, Offset, PartitionIndex, ProducerRecord, RebalanceFuture, RebalanceListener, RecordStream, Timestamp,
+    TopicPartition,
 };
 
 /// Produces the numbers from 0, alternating between both partitions. Each number also determines the timestamp.
@@ -30,7 +31,7 @@ fn options(assignor: Assignor) -> ConsumerOptions {
         assignors: vec![assignor],
         ..GroupOptions::default()
     };
-    ConsumerOptions { group: Some(group), reset: Reset::Earliest, ..ConsumerOptions::default() }
+    ConsumerOptions { group: Some(group), reset: AutoOffsetReset::Earliest, ..ConsumerOptions::default() }
 }
 
 /// Whether the cluster supports `group.protocol=consumer`. Only an external one may lack it.
@@ -70,7 +71,8 @@ async fn places(consumer: &Consumer, count: usize) -> Result<Vec<(i32, i64)>, Er
 fn poll_returns_several_partitions_up_to_max_poll_records() {
     with_client(async |client| {
         write(&client, 20).await?;
-        let options = ConsumerOptions { poll_records_max: 7, reset: Reset::Earliest, ..ConsumerOptions::default() };
+        let options =
+            ConsumerOptions { poll_records_max: 7, reset: AutoOffsetReset::Earliest, ..ConsumerOptions::default() };
         let consumer = client.consumer(options);
         let topic_partitions = [topic_partition(0), topic_partition(1)];
         consumer.assign(topic_partitions.clone().map(|topic_partition| (topic_partition, None))).await?;
@@ -104,7 +106,7 @@ fn poll_returns_several_partitions_up_to_max_poll_records() {
         }
         assert_eq!(consumer.position(&topic_partitions[0])?, Some(Offset(10)));
         let nowhere: TopicPartition = ("nowhere".into(), PartitionIndex(0));
-        assert_eq!(consumer.pause([nowhere.clone()]), Err(Error::NotAssigned { spot: nowhere }));
+        assert_eq!(consumer.pause([nowhere.clone()]), Err(Error::NotAssigned { partition: nowhere }));
         Ok(())
     });
 }
@@ -113,14 +115,14 @@ fn poll_returns_several_partitions_up_to_max_poll_records() {
 fn poll_fails_without_an_offset_reset_policy() {
     with_client(async |client| {
         write(&client, 4).await?;
-        let consumer = client.consumer(ConsumerOptions { reset: Reset::None, ..ConsumerOptions::default() });
+        let consumer = client.consumer(ConsumerOptions { reset: AutoOffsetReset::None, ..ConsumerOptions::default() });
         let topic_partition = topic_partition(0);
         consumer.assign([(topic_partition.clone(), None)]).await?;
         let error = consumer.poll(TIMEOUT_MAX).await.expect_err("there is no offset to start from");
-        assert_eq!(error, Error::NoOffset { spot: topic_partition.clone() });
+        assert_eq!(error, Error::NoOffset { partition: topic_partition.clone() });
         consumer.seek(topic_partition.clone(), Offset(9)).await?;
         let error = consumer.poll(TIMEOUT_MAX).await.expect_err("there is no such offset");
-        assert_eq!(error, Error::OutOfRange { spot: topic_partition.clone(), position: Offset(9) });
+        assert_eq!(error, Error::OutOfRange { partition: topic_partition.clone(), position: Offset(9) });
         consumer.seek(topic_partition, Offset(1)).await?;
         assert_eq!(places(&consumer, 1).await?, [(0, 1)]);
         let refused = consumer.subscribe([topic()]).await.expect_err("it has no group");
@@ -133,7 +135,8 @@ fn poll_fails_without_an_offset_reset_policy() {
 fn a_consumer_is_a_stream() {
     with_client(async |client| {
         write(&client, 6).await?;
-        let consumer = client.consumer(ConsumerOptions { reset: Reset::Earliest, ..ConsumerOptions::default() });
+        let consumer =
+            client.consumer(ConsumerOptions { reset: AutoOffsetReset::Earliest, ..ConsumerOptions::default() });
         consumer.assign([(topic_partition(0), None), (topic_partition(1), None)]).await?;
         let mut stream = pin!(consumer.stream());
         let mut values = Vec::new();
@@ -165,7 +168,8 @@ fn records_buffered_in_a_stream_are_neither_committed_nor_lost() {
         write(&client, 20).await?;
         // Auto-commit is on by default.
         let group = GroupOptions { id: readers(), ..GroupOptions::default() };
-        let options = ConsumerOptions { group: Some(group), reset: Reset::Earliest, ..ConsumerOptions::default() };
+        let options =
+            ConsumerOptions { group: Some(group), reset: AutoOffsetReset::Earliest, ..ConsumerOptions::default() };
         let committed = async || {
             let committed = client.committed_offsets(readers()).await?;
             Ok::<_, Error>(committed.values().map(|offset| offset.0).sum::<i64>())

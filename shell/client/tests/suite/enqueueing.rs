@@ -105,7 +105,7 @@ fn a_callback_that_panics_or_would_deadlock_affects_no_other() {
     });
 }
 
-/// Released programs may depend on these auto traits.
+/// Applications spawn these futures on multi-threaded runtimes.
 const _: fn(&Producer, &Consumer) = |producer, consumer| {
     fn check(_: impl Send + Sync) {}
     check((producer.deliver(record(0, "")), producer.send_with(record(0, ""), drop), producer.clone().close()));

@@ -6,7 +6,9 @@ use record::{Builder, Template};
 use std::net::TcpListener;
 use std::time::{Duration, Instant};
 use types::ErrorCode as Code;
-use vltava_client::{Client, ConsumerOptions, ErrorCode, NewTopic, Offset, OffsetAt, PartitionIndex, Reset, Timestamp};
+use vltava_client::{
+    AutoOffsetReset, Client, ConsumerOptions, ErrorCode, NewTopic, Offset, OffsetSpec, PartitionIndex, Timestamp,
+};
 use wire::fetch_response::{FetchableTopicResponse, PartitionData};
 use wire::list_offsets_response::{ListOffsetsPartitionResponse, ListOffsetsTopicResponse};
 use wire::{
@@ -27,7 +29,8 @@ fn unresponsive_bootstrap_servers_are_skipped() {
         let started = Instant::now();
         let client = Client::connect(&servers.join(",")).await?;
         produce(&client, vec![record(0, "x")]).await?;
-        let consumer = client.consumer(ConsumerOptions { reset: Reset::Earliest, ..ConsumerOptions::default() });
+        let consumer =
+            client.consumer(ConsumerOptions { reset: AutoOffsetReset::Earliest, ..ConsumerOptions::default() });
         consumer.assign([(topic_partition(0), None)]).await?;
         read(&consumer, 1).await?;
         // Each of the three clients may have tried all other servers first.
@@ -109,7 +112,7 @@ fn admin_client_retries_retriable_errors() {
         let client = Client::connect(&bootstrap).await?;
         client.create_topic(NewTopic { name: "rivers".into(), partitions: Some(1), ..NewTopic::default() }).await?;
         let topic_partition = ("rivers".into(), PartitionIndex(0));
-        let found = client.list_offsets([topic_partition], OffsetAt::Latest).await?;
+        let found = client.list_offsets([topic_partition], OffsetSpec::Latest).await?;
         assert_eq!(found.into_values().collect::<Vec<_>>(), [Some(Offset(7))]);
         client.delete_group("readers").await
     });
@@ -174,7 +177,8 @@ fn poll_reports_unauthorized_and_invalid_topics() {
 fn consumer_waits_for_a_topic_to_be_created() {
     with_client(async |client| {
         let later = format!("{}-later", topic());
-        let consumer = client.consumer(ConsumerOptions { reset: Reset::Earliest, ..ConsumerOptions::default() });
+        let consumer =
+            client.consumer(ConsumerOptions { reset: AutoOffsetReset::Earliest, ..ConsumerOptions::default() });
         consumer.assign([((later.as_str().into(), PartitionIndex(0)), None)]).await?;
         assert!(consumer.poll(Duration::from_millis(500)).await?.is_empty());
         let error = consumer.last_error().expect("there is a reason");

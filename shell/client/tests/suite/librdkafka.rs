@@ -4,7 +4,7 @@
 
 use crate::harness::*;
 use vltava_client::{
-    AdminConfig, ConsumerConfig, Error, Producer, ProducerConfig, ProducerRecord, Reset, ShareConsumerConfig,
+    AdminConfig, AutoOffsetReset, ConsumerConfig, Error, Producer, ProducerConfig, ProducerRecord, ShareConsumerConfig,
 };
 
 #[test]
@@ -26,7 +26,10 @@ fn names_values_and_defaults_are_translated() {
     assert!(ProducerConfig::from_librdkafka([("transactional.id", "a")]).unwrap().options.idempotent);
     let options = [("enable.partition.eof", "false"), ("auto.offset.reset", "error"), ("group.protocol", "consumer")];
     let it = ConsumerConfig::from_librdkafka(options).unwrap().options;
-    assert_eq!((it.read_committed, it.reset, it.cluster.allow_auto_create_topics), (true, Reset::None, false));
+    assert_eq!(
+        (it.read_committed, it.reset, it.cluster.allow_auto_create_topics),
+        (true, AutoOffsetReset::None, false)
+    );
     let it = ConsumerConfig::from_librdkafka([("group.id", "a"), ("auto.commit.interval.ms", "0")]).unwrap().options;
     assert_eq!(it.group.unwrap().auto_commit_ms, Some(i32::MAX.unsigned_abs().into()), "no periodic commits");
     let guide = |name| format!("{}/tests/guide/{name}.pem", env!("CARGO_MANIFEST_DIR"));

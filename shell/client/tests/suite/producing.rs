@@ -6,8 +6,8 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use vltava_client::serial::{TypedConsumer, TypedProducer, json, number, read_json, read_number};
 use vltava_client::{
-    Client, ConfigChange, ConsumerOptions, Error, ErrorCode, Offset, PartitionIndex, Partitioner, Partitioning,
-    Producer, ProducerConfig, ProducerRecord, Resource, Timestamp, Topic,
+    Client, ConfigChange, ConfigResource, ConsumerOptions, Error, ErrorCode, Offset, PartitionIndex, Partitioner,
+    Partitioning, Producer, ProducerConfig, ProducerRecord, Timestamp, Topic,
 };
 
 fn config(bootstrap: &str, options: &[(&str, &str)]) -> ProducerConfig {
@@ -74,7 +74,7 @@ fn an_oversized_batch_is_split() {
     with_cluster(async |bootstrap| {
         let client = Client::connect(&bootstrap).await?;
         let set = vec![("max.message.bytes".into(), ConfigChange::Set("400".into()))];
-        if if_known(client.alter_configs(Resource::Topic(topic()), set, false).await)?.is_none() {
+        if if_known(client.alter_configs(ConfigResource::Topic(topic()), set, false).await)?.is_none() {
             return Ok(());
         }
         let options = [("linger.ms", "1000"), ("compression.type", "lz4"), ("delivery.timeout.ms", "60000")];

@@ -16,10 +16,10 @@ const QUIET: Duration = Duration::from_millis(800);
 pub async fn configure_group(client: &Client, configs: &[(&str, &str)]) -> Result<(), Error> {
     // Kafka has no back-off, and refuses this.
     let at_once = vec![("vltava.share.retry.backoff.ms".into(), ConfigChange::Set("0".into()))];
-    let _ = client.alter_configs(Resource::Group(readers()), at_once, false).await;
+    let _ = client.alter_configs(ConfigResource::Group(readers()), at_once, false).await;
     let configs = configs.iter().chain([&("share.auto.offset.reset", "earliest")]);
     let changes = configs.map(|(name, value)| (Text::from(*name), ConfigChange::Set(Text::from(*value))));
-    client.alter_configs(Resource::Group(readers()), changes.collect(), false).await
+    client.alter_configs(ConfigResource::Group(readers()), changes.collect(), false).await
 }
 
 /// Runs a test whose topic has these values in partition 0, in one batch.
@@ -218,7 +218,8 @@ fn a_failed_renewal_does_not_undo_other_acknowledgements() {
 fn a_group_of_another_type_cannot_be_joined() {
     with_queue(&["a"], async |bootstrap, client| {
         let group = Some(GroupOptions { id: readers(), ..GroupOptions::default() });
-        let classic = client.consumer(ConsumerOptions { group, reset: Reset::Earliest, ..ConsumerOptions::default() });
+        let classic =
+            client.consumer(ConsumerOptions { group, reset: AutoOffsetReset::Earliest, ..ConsumerOptions::default() });
         classic.subscribe([topic()]).await?;
         read(&classic, 1).await?;
         let consumer = member(bootstrap, &[])?;

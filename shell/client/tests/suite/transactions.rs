@@ -7,7 +7,7 @@ use std::pin::pin;
 use std::task::{Context, Waker};
 use std::time::{Duration, Instant};
 use vltava_client::{
-    Client, ConsumerOptions, Error, ErrorCode, ErrorGroup, FeatureChange, GroupMetadata, Offset, OffsetAt, Producer,
+    Client, ConsumerOptions, Error, ErrorCode, ErrorGroup, FeatureChange, GroupMetadata, Offset, OffsetSpec, Producer,
     ProducerConfig,
 };
 
@@ -66,7 +66,7 @@ async fn commits_and_aborts(client: &Client, bootstrap: &str) -> Result<(), Erro
 
 /// A `read_committed` consumer waits for open transactions and skips aborted ones.
 async fn isolates(client: &Client, bootstrap: &str) -> Result<(), Error> {
-    let end = client.list_offsets([topic_partition(0)], OffsetAt::Latest).await?[&topic_partition(0)];
+    let end = client.list_offsets([topic_partition(0)], OffsetSpec::Latest).await?[&topic_partition(0)];
     let consumer = client.consumer(ConsumerOptions { read_committed: true, ..ConsumerOptions::default() });
     consumer.assign([(topic_partition(0), end)]).await?;
     let producer = producer(bootstrap, "three")?;

@@ -7,12 +7,12 @@ use crate::error::{ApiError, Doing};
 use crate::reply::{Outcome, Reply};
 use operations::stop_check::{self, Reason};
 use serde_json::{Value, json};
-use vltava_client::{ConfigSource, NodeId, Resource};
+use vltava_client::{ConfigResource, ConfigSource, NodeId};
 
 pub async fn configs(call: &Call) -> Outcome {
     let id: i32 = call.params.integer("broker", 0..=i32::MAX.into())?;
     check_running(call, id).await?;
-    let configs = call.client().configs(Resource::broker(NodeId(id))).await;
+    let configs = call.client().configs(ConfigResource::broker(NodeId(id))).await;
     let mut configs = configs.doing(format!("describing the configuration of broker {id}"))?;
     configs.sort_by(|one, other| one.name.cmp(&other.name));
     let rows = configs.iter().map(|config| {
@@ -45,7 +45,7 @@ pub async fn configure(call: &Call) -> Outcome {
     if let Some(id) = id {
         check_running(call, id).await?;
     }
-    let resource = Resource::Broker(name.unwrap_or_default().into());
+    let resource = ConfigResource::Broker(name.unwrap_or_default().into());
     call.client().alter_configs(resource, changes, false).await.doing("configuring brokers")?;
     Ok(Reply::Json(json!({ "broker": id })))
 }

@@ -6,13 +6,13 @@ use crate::reply::{Outcome, Reply};
 use operations::session::all;
 use serde_json::{Value, json};
 use std::time::Instant;
-use vltava_client::{Broker, OffsetAt};
+use vltava_client::{Broker, OffsetSpec};
 
 pub async fn sample(call: &Call) -> Outcome {
     let metadata = lookup::metadata(call).await?;
     let round_trips = all(metadata.brokers.iter().map(|broker| round_trip(call, broker))).await;
     let topics = metadata.topics.iter().filter(|topic| !topic.is_internal);
-    let (ends, local) = tokio::join!(lookup::offsets(call, topics, OffsetAt::Latest), local(call, &metadata.brokers));
+    let (ends, local) = tokio::join!(lookup::offsets(call, topics, OffsetSpec::Latest), local(call, &metadata.brokers));
     Ok(Reply::Json(json!({
         "time": call.client().wall().0,
         "partitions": ends.len(),

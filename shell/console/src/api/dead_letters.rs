@@ -30,10 +30,10 @@ pub async fn list(call: &Call) -> Outcome {
             break true;
         }
         let (failure, record) = (entry.failure.as_ref(), entry.original.as_ref().unwrap_or(&entry.letter));
-        let shown = view::record(entry.spot.1, record, &view::PREVIEW);
+        let shown = view::record(entry.partition.1, record, &view::PREVIEW);
         let error = failure.and_then(|failure| failure.message.as_deref());
         letters.push(json!({
-            "topic": entry.spot.0.as_str(), "partition": entry.spot.1.0, "offset": entry.letter.offset.0, "timestamp": entry.letter.timestamp.0,
+            "topic": entry.partition.0.as_str(), "partition": entry.partition.1.0, "offset": entry.letter.offset.0, "timestamp": entry.letter.timestamp.0,
             "key": shown["key"], "value": shown["value"], "status": entry.status(&pending),
             "source": failure.map(|failure| json!({ "topic": failure.source.0.as_str(), "partition": failure.source.1.0, "offset": failure.offset.0 })),
             "delivery_count": failure.and_then(|failure| failure.delivery_count),

@@ -14,7 +14,7 @@ use axum::http::Version;
 use std::time::Duration;
 use std::vec::IntoIter;
 use tokio::time::timeout;
-use vltava_client::{Consumed, ConsumedRecord, TopicPartition};
+use vltava_client::{ConsumedRecord, PartitionRecords, TopicPartition};
 
 const RECORDS_MAX: u32 = 100_000;
 const BYTES_MAX: usize = 256 << 20;
@@ -79,13 +79,13 @@ async fn end_at_stable_offsets(reader: &Reader, ranges: &mut Ranges) -> Result<i
 }
 
 impl Export {
-    async fn write(mut self, mut polled: Option<Vec<Consumed>>, sink: &Sink) -> Result<(), ApiError> {
+    async fn write(mut self, mut polled: Option<Vec<PartitionRecords>>, sink: &Sink) -> Result<(), ApiError> {
         let (mut chunk, mut sent, mut count) = (self.layout.header(), 0, 0);
         'all: while let Some(batches) = polled {
-            for Consumed { spot, records, .. } in batches {
+            for PartitionRecords { spot: partition, records, .. } in batches {
                 let mut records = records.into_iter();
                 while !records.as_slice().is_empty() {
-                    for line in self.next_lines(&spot, &mut records).await? {
+                    for line in self.next_lines(&partition, &mut records).await? {
                         chunk += &line;
                         count += 1;
                         if count > RECORDS_MAX || sent + chunk.len() > BYTES_MAX {

@@ -10,7 +10,7 @@ use operations::health::{Moves, may_be_moving};
 use operations::session::all;
 use std::collections::BTreeMap;
 use vltava_client::{
-    Broker, Error, ErrorCode, LogDir, NodeId, OffsetAt, Overview, PartitionIndex, Topic, TopicPartition,
+    Broker, Error, ErrorCode, LogDir, NodeId, OffsetSpec, Overview, PartitionIndex, Topic, TopicPartition,
 };
 
 /// The brokers, and the topics that the user may describe.
@@ -54,7 +54,7 @@ pub fn partitions(topic: &Topic) -> impl Iterator<Item = TopicPartition> {
 pub async fn offsets<'a>(
     call: &Call,
     topics: impl IntoIterator<Item = &'a Topic>,
-    at: OffsetAt,
+    at: OffsetSpec,
 ) -> BTreeMap<TopicPartition, i64> {
     optional_offsets(call, topics, at)
         .await
@@ -67,7 +67,7 @@ pub async fn offsets<'a>(
 pub async fn optional_offsets<'a>(
     call: &Call,
     topics: impl IntoIterator<Item = &'a Topic>,
-    at: OffsetAt,
+    at: OffsetSpec,
 ) -> BTreeMap<TopicPartition, Option<i64>> {
     let by_leader = partitions_by_node(topics, |partition| partition.leader.as_slice());
     let requests = by_leader.into_iter().map(|(leader, topic_partitions)| {
@@ -83,7 +83,7 @@ pub async fn optional_offsets<'a>(
 pub async fn on_cluster<T>(call: &Call, request: impl Future<Output = Result<T, Error>>) -> Result<T, Error> {
     let denials = &call.connection.denials;
     if denials.contains(&Denial::DescribeCluster) {
-        return Err(vltava_client::Refused { code: ErrorCode::CLUSTER_AUTHORIZATION_FAILED, message: None }.into());
+        return Err(vltava_client::ApiError { code: ErrorCode::CLUSTER_AUTHORIZATION_FAILED, message: None }.into());
     }
     let result = call.with_short_timeout(request).await;
     if result.as_ref().is_err_and(|error| error.code().is_some_and(is_denial)) {
@@ -125,7 +125,7 @@ pub async fn sizes(
 ) -> BTreeMap<TopicPartition, u64> {
     let mut sizes = BTreeMap::new();
     for replica in log_dirs(call, brokers, partitions).await.into_values().flatten().flat_map(|dir| dir.replicas) {
-        let size = sizes.entry(replica.spot).or_insert(0);
+        let size = sizes.entry(replica.partition).or_insert(0);
         *size = replica.size_bytes.max(*size);
     }
     sizes
@@ -155,5 +155,5 @@ pub async fn from_each<T, F: Future<Output = Result<Vec<T>, Error>>>(
 
 /// The log start offsets and the end offsets.
 pub async fn bounds(call: &Call, topics: &[Topic]) -> (BTreeMap<TopicPartition, i64>, BTreeMap<TopicPartition, i64>) {
-    tokio::join!(offsets(call, topics, OffsetAt::Earliest), offsets(call, topics, OffsetAt::Latest))
+    tokio::join!(offsets(call, topics, OffsetSpec::Earliest), offsets(call, topics, OffsetSpec::Latest))
 }

@@ -8,7 +8,7 @@ use crate::sessions::Denial;
 use operations::error::is_denial;
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
-use vltava_client::{Error, OffsetAt, Text, Topic, TopicPartition};
+use vltava_client::{Error, OffsetSpec, Text, Topic, TopicPartition};
 
 const ENABLE: &str = "remote.storage.enable";
 const LISTED_MAX: usize = 10;
@@ -53,7 +53,7 @@ pub async fn among<'a>(call: &Call, mut topics: Vec<&'a Topic>) -> Result<Vec<&'
     {
         denials.insert(Denial::TopicConfigs(name.to_string()));
     }
-    let is_on = |config: &vltava_client::Config| {
+    let is_on = |config: &vltava_client::ConfigEntry| {
         config.name == ENABLE && config.value.as_deref().is_some_and(|value| value.trim().eq_ignore_ascii_case("true"))
     };
     let tiered: BTreeSet<Text> = described
@@ -69,9 +69,9 @@ pub async fn among<'a>(call: &Call, mut topics: Vec<&'a Topic>) -> Result<Vec<&'
 pub async fn states(call: &Call, topics: &[&Topic]) -> BTreeMap<TopicPartition, Tiered> {
     let list = |at| lookup::offsets(call, topics.iter().copied(), at);
     let (local_starts, ends, tiered) = tokio::join!(
-        list(OffsetAt::EarliestLocal),
-        list(OffsetAt::Latest),
-        lookup::optional_offsets(call, topics.iter().copied(), OffsetAt::LatestTiered)
+        list(OffsetSpec::EarliestLocal),
+        list(OffsetSpec::Latest),
+        lookup::optional_offsets(call, topics.iter().copied(), OffsetSpec::LatestTiered)
     );
     let state = |(topic_partition, last_tiered): (TopicPartition, Option<i64>)| {
         let local_start = local_starts.get(&topic_partition).copied();

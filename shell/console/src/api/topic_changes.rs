@@ -6,7 +6,7 @@ use crate::error::{ApiError, Doing};
 use crate::reply::{Outcome, Reply};
 use operations::error::{all_done, is_denial};
 use serde_json::json;
-use vltava_client::{ConfigChange, NewTopic, OffsetAt, Resource, Text};
+use vltava_client::{ConfigChange, ConfigResource, NewTopic, OffsetSpec, Text};
 
 /// A change of these can delete records.
 pub const DESTRUCTIVE_CONFIGS: [&str; 9] = [
@@ -54,7 +54,7 @@ pub async fn configure(call: &Call) -> Outcome {
         call.params.confirm(name)?;
     }
     call.client()
-        .alter_configs(Resource::Topic(name.into()), changes, false)
+        .alter_configs(ConfigResource::Topic(name.into()), changes, false)
         .await
         .doing(format!("configuring topic `{name}`"))?;
     Ok(Reply::Json(json!({ "topic": name })))
@@ -72,7 +72,7 @@ pub async fn empty(call: &Call) -> Outcome {
     let name = call.params.text("topic")?;
     check_destructive(call, name).await?;
     let (topic, doing) = (lookup::topic(call, name).await?, format!("emptying topic `{name}`"));
-    let ends = call.client().list_offsets(lookup::partitions(&topic), OffsetAt::Latest).await.doing(&doing)?;
+    let ends = call.client().list_offsets(lookup::partitions(&topic), OffsetSpec::Latest).await.doing(&doing)?;
     let results = call.client().delete_records(ends).await.doing(&doing)?;
     let is_denied = results.iter().any(|(_, result)| result.as_ref().is_err_and(|why| is_denial(why.code)));
     all_done(&doing, results)

@@ -9,7 +9,7 @@ use operations::health::{Moves, replication_factor};
 use operations::text::ids;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
-use vltava_client::{Broker, Config, ConfigSource, OffsetAt, Partition, Resource, Topic, TopicPartition};
+use vltava_client::{Broker, ConfigEntry, ConfigResource, ConfigSource, OffsetSpec, Partition, Topic, TopicPartition};
 
 /// Vltava describes these only when they are set or a request names them. Kafka ignores the names.
 const UNLISTED_CONFIGS: [&str; 1] = ["vltava.remote.backup.enable"];
@@ -77,7 +77,7 @@ pub async fn configs(call: &Call) -> Outcome {
     let name = call.params.text("topic")?;
     let (topics, names) = ([name.into()], UNLISTED_CONFIGS.map(Into::into));
     let (mut configs, unlisted) = tokio::try_join!(
-        call.client().configs(Resource::Topic(name.into())),
+        call.client().configs(ConfigResource::Topic(name.into())),
         call.client().topic_configs(&topics, &names)
     )
     .doing(format!("describing the configuration of topic `{name}`"))?;
@@ -97,7 +97,7 @@ pub async fn configs(call: &Call) -> Outcome {
     Ok(Reply::Json(json!({ "configs": rows.collect::<Value>() })))
 }
 
-pub fn config_row(config: &Config, source: &str) -> Value {
+pub fn config_row(config: &ConfigEntry, source: &str) -> Value {
     json!({
         "name": config.name, "value": config.value.as_ref().filter(|_| !config.sensitive), "source": source,
         "read_only": config.read_only, "documentation": config.documentation,
@@ -116,8 +116,8 @@ impl Logs {
         let topic_partitions = topics.iter().flat_map(|topic| lookup::partitions(topic)).collect();
         let list = |at| lookup::offsets(call, topics.iter().copied(), at);
         let (starts, ends, sizes) = tokio::join!(
-            list(OffsetAt::Earliest),
-            list(OffsetAt::Latest),
+            list(OffsetSpec::Earliest),
+            list(OffsetSpec::Latest),
             lookup::sizes(call, brokers, Some(topic_partitions))
         );
         Logs { starts, ends, sizes, moves: lookup::moves(call, topics.iter().copied()).await }

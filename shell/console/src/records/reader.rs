@@ -4,7 +4,9 @@ use super::selection::Ranges;
 use crate::call::Call;
 use crate::error::{ApiError, Doing};
 use std::time::{Duration, Instant};
-use vltava_client::{Consumed, ConsumedRecord, Consumer, ConsumerOptions, Error, Offset, Reset, TopicPartition};
+use vltava_client::{
+    AutoOffsetReset, ConsumedRecord, Consumer, ConsumerOptions, Error, Offset, PartitionRecords, TopicPartition,
+};
 
 /// The ranges that are read at once. Each call to a consumer takes time in proportion to its partitions, so pausing
 /// thousands one by one would block the thread for many seconds.
@@ -35,7 +37,7 @@ impl Reader {
         let fetch_bytes = call.console.share().fetch_bytes;
         Reader::of(call.client().consumer(ConsumerOptions {
             read_committed,
-            reset: Reset::Earliest,
+            reset: AutoOffsetReset::Earliest,
             fetch_wait_ms,
             fetch_bytes_max: to_i32(fetch_bytes / 2),
             partition_bytes_max: to_i32((fetch_bytes / partitions.max(1)).clamp(16 << 10, 1 << 20)),
@@ -75,7 +77,7 @@ impl Reader {
     }
 
     /// The next records within the ranges, possibly none. `None` once all are read; fails if reading stalls.
-    pub async fn next(&mut self) -> Result<Option<Vec<Consumed>>, ApiError> {
+    pub async fn next(&mut self) -> Result<Option<Vec<PartitionRecords>>, ApiError> {
         if self.ranges.is_empty() {
             return Ok(None);
         }
@@ -94,10 +96,10 @@ impl Reader {
     }
 
     /// As `next`, for ranges without an end.
-    pub async fn poll(&mut self) -> Result<Vec<Consumed>, ApiError> {
+    pub async fn poll(&mut self) -> Result<Vec<PartitionRecords>, ApiError> {
         // A poll with buffered records never waits, so without this other calls would not get the thread.
         tokio::task::yield_now().await;
-        let mut polled: Vec<Consumed> =
+        let mut polled: Vec<PartitionRecords> =
             self.consumer.poll(POLL_WAIT).await.doing("reading records")?.into_iter().collect();
         for consumed in &mut polled {
             let range = self.ranges.get(&consumed.spot).cloned().unwrap_or_default();
@@ -140,7 +142,7 @@ impl Reader {
         self.assign(ranges).await?;
         let mut seen = std::collections::BTreeSet::new();
         while let Some(polled) = self.next().await? {
-            for Consumed { spot: topic_partition, records, .. } in polled {
+            for PartitionRecords { spot: topic_partition, records, .. } in polled {
                 let Some(record) = records.into_iter().next().filter(|_| seen.insert(topic_partition.clone())) else {
                     continue;
                 };

@@ -7,7 +7,7 @@ use crate::error::{ApiError, Doing};
 use operations::text::{listed, name};
 use std::collections::BTreeMap;
 use std::ops::Range;
-use vltava_client::{OffsetAt, PartitionIndex, Timestamp, TopicId, TopicPartition};
+use vltava_client::{OffsetSpec, PartitionIndex, Timestamp, TopicId, TopicPartition};
 
 pub type Ranges = BTreeMap<TopicPartition, Range<i64>>;
 
@@ -55,7 +55,7 @@ pub async fn select(call: &Call, from: &str) -> Result<Selection, ApiError> {
     }
     let at_time = match time.filter(|_| cursor.is_none()) {
         Some(time) => {
-            call.client().list_offsets(available.clone(), OffsetAt::Time(time)).await.doing("looking up the time")?
+            call.client().list_offsets(available.clone(), OffsetSpec::Time(time)).await.doing("looking up the time")?
         }
         None => BTreeMap::new(),
     };

@@ -9,8 +9,8 @@ use terminal::error::CliError;
 use terminal::output::{name, some};
 use terminal::session::Session;
 use vltava_client::{
-    Bytes, Config, ConsumedRecord, LibrdkafkaPartitioner, Offset, OffsetAt, PartitionIndex, Resource, Timestamp, Topic,
-    TopicPartition,
+    Bytes, ConfigEntry, ConfigResource, ConsumedRecord, LibrdkafkaPartitioner, Offset, OffsetSpec, PartitionIndex,
+    Timestamp, Topic, TopicPartition,
 };
 
 /// The defaults of the Java producer, librdkafka and Sarama.
@@ -120,7 +120,7 @@ impl Latest {
         if ends.is_empty() {
             return Ok(Vec::new());
         }
-        let log_starts = offsets(session, ends.keys().cloned().collect(), OffsetAt::Earliest).await?;
+        let log_starts = offsets(session, ends.keys().cloned().collect(), OffsetSpec::Earliest).await?;
         // Transactions leave gaps too.
         let gaps_matter = may_have_removed_tombstones(session, topic, time).await;
         let is_cleaned = |(partition, end): &(&TopicPartition, &Offset)| {
@@ -146,8 +146,8 @@ impl Latest {
 
 /// Whether compaction can already have removed a tombstone that was written at `time`. It can if the settings cannot be read.
 async fn may_have_removed_tombstones(session: &Session, topic: &Topic, time: Timestamp) -> bool {
-    let configs = session.client.configs(Resource::Topic(topic.name.clone())).await.unwrap_or_default();
-    let setting = |name: &str| Config::value_of(&configs, name);
+    let configs = session.client.configs(ConfigResource::Topic(topic.name.clone())).await.unwrap_or_default();
+    let setting = |name: &str| ConfigEntry::value_of(&configs, name);
     let age_ms = jiff::Timestamp::now().as_millisecond().saturating_sub(time.0);
     let retention_ms = setting("delete.retention.ms").and_then(|it| it.parse::<i64>().ok());
     setting("cleanup.policy").is_none_or(|it| it.contains("compact")) && retention_ms.is_none_or(|it| age_ms >= it)

@@ -26,8 +26,8 @@ use terminal::session::{Connection, Session};
 use terminal::signal::stopped;
 use terminal::table::count;
 use vltava_client::{
-    CONSUMER, Consumed, ConsumedRecord, Consumer, ConsumerConfig, ConsumerOptions, ConsumerRecords, Error,
-    GroupOptions, Offset, OffsetAt, Reset, Text, Timestamp, Topic, TopicPartition,
+    AutoOffsetReset, CONSUMER, ConsumedRecord, Consumer, ConsumerConfig, ConsumerOptions, ConsumerRecords, Error,
+    GroupOptions, Offset, OffsetSpec, PartitionRecords, Text, Timestamp, Topic, TopicPartition,
 };
 
 /// How long a poll waits before the end offsets and signals are checked again.
@@ -153,16 +153,16 @@ enum Start {
     At(Offset),
     /// This many records before the end.
     Last(i64),
-    Place(OffsetAt),
+    Place(OffsetSpec),
 }
 
 fn start(text: &str) -> Result<Start, String> {
     Ok(match (text, text.parse()) {
-        ("beginning" | "earliest", _) => Start::Place(OffsetAt::Earliest),
-        ("end" | "latest", _) => Start::Place(OffsetAt::Latest),
+        ("beginning" | "earliest", _) => Start::Place(OffsetSpec::Earliest),
+        ("end" | "latest", _) => Start::Place(OffsetSpec::Latest),
         (_, Ok(offset @ 0..)) => Start::At(Offset(offset)),
         (_, Ok(back)) => Start::Last(back.saturating_neg()),
-        _ => Start::Place(OffsetAt::Time(moment(text)?)),
+        _ => Start::Place(OffsetSpec::Time(moment(text)?)),
     })
 }
 
@@ -204,7 +204,7 @@ impl Consume {
         if latest && self.topics.len() > 1 {
             return Err(CliError::usage("--latest takes one topic"));
         }
-        self.offset = since.map(|since| Start::Place(OffsetAt::Time(since))).or(self.offset);
+        self.offset = since.map(|since| Start::Place(OffsetSpec::Time(since))).or(self.offset);
         self.read_committed |= self.selection.key().is_some();
         if self.is_key_lookup() || until.is_some() {
             (self.from_beginning, self.exit_at_end) = (self.offset.is_none(), true);
@@ -290,8 +290,8 @@ impl Consume {
             auto_commit_ms: Some(COMMIT_EVERY_MS),
             ..given.group.take().unwrap_or_default()
         });
-        let reset = if self.from_beginning { Reset::Earliest } else { Reset::Latest };
-        let reset = if self.offset.is_some() { Reset::None } else { reset };
+        let reset = if self.from_beginning { AutoOffsetReset::Earliest } else { AutoOffsetReset::Latest };
+        let reset = if self.offset.is_some() { AutoOffsetReset::None } else { reset };
         let (read_committed, poll_records_max) = (self.read_committed, RECORDS_AT_ONCE);
         Ok(ConsumerOptions { group, reset, read_committed, poll_records_max, ..given })
     }
@@ -304,11 +304,11 @@ impl Consume {
         partitions: Vec<TopicPartition>,
         ends: &Offsets,
     ) -> Result<Offsets, CliError> {
-        let first = if self.from_beginning { OffsetAt::Earliest } else { OffsetAt::Latest };
+        let first = if self.from_beginning { OffsetSpec::Earliest } else { OffsetSpec::Latest };
         let place = match self.offset.unwrap_or(Start::Place(first)) {
             // No partition has such an offset, so the number is a time.
             Start::At(Offset(ms)) if EPOCH_MS.contains(&ms) && ends.values().all(|end| end.0 < EPOCH_MS.start) => {
-                OffsetAt::Time(Timestamp(ms))
+                OffsetSpec::Time(Timestamp(ms))
             }
             Start::At(offset) => {
                 return match ends.iter().find(|(_, end)| **end < offset) {
@@ -319,7 +319,7 @@ impl Consume {
                     ))),
                 };
             }
-            Start::Last(_) => OffsetAt::Earliest,
+            Start::Last(_) => OffsetSpec::Earliest,
             Start::Place(place) => place,
         };
         let found = offsets(session, partitions, place).await?;
@@ -335,7 +335,7 @@ impl Consume {
 
 type Offsets = BTreeMap<TopicPartition, Offset>;
 
-async fn offsets(session: &Session, partitions: Vec<TopicPartition>, at: OffsetAt) -> Result<Offsets, CliError> {
+async fn offsets(session: &Session, partitions: Vec<TopicPartition>, at: OffsetSpec) -> Result<Offsets, CliError> {
     let found = session.request("listing offsets", session.client.list_offsets(partitions, at)).await?;
     Ok(found.into_iter().filter_map(|(partition, offset)| Some((partition, offset?))).collect())
 }
@@ -483,14 +483,14 @@ impl ConsumeLoop<'_> {
     async fn end(&self, partitions: Vec<TopicPartition>) -> Result<Offsets, CliError> {
         if self.command.is_key_lookup() {
             // Committed records can follow an open transaction, so a lookup waits for it to end.
-            return offsets(self.session, partitions, OffsetAt::Latest).await;
+            return offsets(self.session, partitions, OffsetSpec::Latest).await;
         }
         self.session.request("listing offsets", self.consumer.end_offsets(partitions)).await
     }
 
     fn polled(&self, polled: Result<ConsumerRecords, Error>) -> Result<ConsumerRecords, CliError> {
         polled.map_err(|error| match &error {
-            Error::OutOfRange { spot: (topic, _), .. } => {
+            Error::OutOfRange { partition: (topic, _), .. } => {
                 CliError::failed(format!("{error}; `vltava topic describe {topic}` shows the valid offset range"))
             }
             _ => self.session.context("consuming")(error),
@@ -508,7 +508,7 @@ impl ConsumeLoop<'_> {
     /// Prints records. Returns true if --max-messages is reached or the output is closed. Seeks back to the records
     /// that were not printed.
     async fn print(&mut self, polled: ConsumerRecords) -> Result<bool, CliError> {
-        let first = |consumed: &Consumed| consumed.records.first().map(|record| record.offset);
+        let first = |consumed: &PartitionRecords| consumed.records.first().map(|record| record.offset);
         let (mut left, mut done) = (Offsets::new(), Ok(false));
         for consumed in polled.partitions() {
             let next = match done {
@@ -544,7 +544,7 @@ impl ConsumeLoop<'_> {
 
     /// Prints the records of one partition. Returns the offset to resume at if some were not printed, and whether
     /// --max-messages is reached.
-    async fn print_of(&mut self, consumed: &Consumed) -> (Option<Offset>, Result<bool, Stop>) {
+    async fn print_of(&mut self, consumed: &PartitionRecords) -> (Option<Offset>, Result<bool, Stop>) {
         let mut printed = consumed.records.first().map(|record| record.offset);
         for (at, record) in (1..).zip(&consumed.records) {
             if self.decoder.is_none() && self.search.is_none() {

@@ -1,15 +1,15 @@
 //! How the configuration of a topic affects exported records that are imported into it.
 
 use terminal::session::Session;
-use vltava_client::{Codec, Config, ProducerOptions, Resource, Timestamp};
+use vltava_client::{Codec, ConfigEntry, ConfigResource, ProducerOptions, Timestamp};
 
 /// The configuration of the target topic. Empty if the principal may not describe it.
 #[derive(Default)]
-pub struct Target(Vec<Config>);
+pub struct Target(Vec<ConfigEntry>);
 
 impl Target {
     pub async fn describe(session: &Session, topic: &str) -> Target {
-        Target(session.client.configs(Resource::Topic(topic.into())).await.unwrap_or_default())
+        Target(session.client.configs(ConfigResource::Topic(topic.into())).await.unwrap_or_default())
     }
 
     /// A `max.request.size` that admits every record that the topic accepts.
@@ -38,6 +38,6 @@ impl Target {
     }
 
     fn get(&self, name: &str) -> Option<&str> {
-        Config::value_of(&self.0, name)
+        ConfigEntry::value_of(&self.0, name)
     }
 }

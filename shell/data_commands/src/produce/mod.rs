@@ -27,8 +27,8 @@ use terminal::selectors::PartitionSelector;
 use terminal::session::{Connection, Session, pair};
 use terminal::table::{count, size};
 use vltava_client::{
-    Acks, Codec, Config, PRODUCER, PartitionIndex, Producer, ProducerConfig, ProducerOptions, ProducerRecord, Resource,
-    Text,
+    Acks, Codec, ConfigEntry, ConfigResource, PRODUCER, PartitionIndex, Producer, ProducerConfig, ProducerOptions,
+    ProducerRecord, Text,
 };
 
 /// The default delivery timeout, which allows for a broker restart.
@@ -353,8 +353,8 @@ pub async fn options(
         AcksOption::Leader => Acks::Leader,
         AcksOption::None => Acks::None,
     };
-    let configs = session.client.configs(Resource::Topic(Text::from(topic))).await.unwrap_or_default();
-    let limit = Config::value_of(&configs, "max.message.bytes");
+    let configs = session.client.configs(ConfigResource::Topic(Text::from(topic))).await.unwrap_or_default();
+    let limit = ConfigEntry::value_of(&configs, "max.message.bytes");
     let limit = limit.and_then(|value| value.parse().ok()).unwrap_or(ProducerOptions::default().batch_bytes);
     let mut options = given.options;
     // Explicit client properties take precedence over the flags.

@@ -8,7 +8,7 @@ use terminal::error::CliError;
 use terminal::output::name;
 use terminal::session::Session;
 use vltava_client::batches::{Batches, FetchBatches, Header, Invalid, crc_matches};
-use vltava_client::{Bytes, LeaderEpoch, NodeId, Offset, OffsetAt, TopicId, TopicPartition};
+use vltava_client::{Bytes, LeaderEpoch, NodeId, Offset, OffsetSpec, TopicId, TopicPartition};
 
 pub struct Leader<'a> {
     session: &'a Session,
@@ -45,7 +45,8 @@ impl<'a> Leader<'a> {
             let offsets = session.request(format!("listing the offsets of {title}"), request).await?;
             offsets.into_values().flatten().next().ok_or_else(|| inconclusive("the leader reports no offsets"))
         };
-        let (log_start_offset, high_watermark) = (offset(OffsetAt::Earliest).await?, offset(OffsetAt::Latest).await?);
+        let (log_start_offset, high_watermark) =
+            (offset(OffsetSpec::Earliest).await?, offset(OffsetSpec::Latest).await?);
         Ok(Leader {
             session,
             partition,

@@ -3,7 +3,7 @@
 use super::leader::Leader;
 use terminal::error::CliError;
 use terminal::session::Session;
-use vltava_client::{Config, Offset, Resource, Timestamp};
+use vltava_client::{ConfigEntry, ConfigResource, Offset, Timestamp};
 
 pub struct Retention {
     /// The records below it are known to be deleted.
@@ -19,9 +19,9 @@ pub struct Retention {
 impl Retention {
     pub async fn describe(session: &Session, leader: &Leader<'_>, start: Offset) -> Result<Retention, CliError> {
         let topic = &leader.partition.0;
-        let request = session.client.configs(Resource::Topic(topic.clone()));
+        let request = session.client.configs(ConfigResource::Topic(topic.clone()));
         let configs = session.request(format!("describing the configuration of topic `{topic}`"), request).await?;
-        let value = |name: &str| Config::value_of(&configs, name);
+        let value = |name: &str| ConfigEntry::value_of(&configs, name);
         let limit = |name: &str| value(name)?.parse::<i64>().ok().filter(|limit| *limit >= 0);
         let has_policy = |policy: &str| value("cleanup.policy").is_some_and(|policies| policies.contains(policy));
         let is_at_size_limit = match limit("retention.bytes") {
@@ -57,6 +57,6 @@ impl Retention {
 async fn size_bytes(session: &Session, leader: &Leader<'_>) -> Result<u64, CliError> {
     let doing = format!("describing the log directories of broker {}", leader.node);
     let replicas = session.request(doing, session.client.broker_sizes(leader.node)).await?;
-    let replica = replicas.iter().find(|replica| replica.spot == leader.partition && !replica.is_future);
+    let replica = replicas.iter().find(|replica| replica.partition == leader.partition && !replica.is_future);
     Ok(replica.map_or(0, |replica| replica.size_bytes))
 }

@@ -3,7 +3,7 @@
 use crate::model::{Settings, Topic};
 use crate::plan::guards::GUARDS;
 use crate::settings::is_operational;
-use vltava_client::{AdminRequest, ConfigChange, ErrorCode, Refused, Request, Response, Text};
+use vltava_client::{AdminRequest, ApiError, ConfigChange, ErrorCode, Request, Response, Text};
 use wire::create_topics_request::{CreatableTopic, CreatableTopicConfig};
 use wire::describe_configs_request::DescribeConfigsResource;
 use wire::describe_configs_response::DescribeConfigsResult;
@@ -26,7 +26,7 @@ pub struct Configs {
 }
 
 impl AdminRequest for DescribeConfigs<'_> {
-    type Answer = Vec<(Text, Result<Configs, Refused>)>;
+    type Answer = Vec<(Text, Result<Configs, ApiError>)>;
 
     fn request(&self) -> Request {
         let resource = |name: &Text| DescribeConfigsResource {
@@ -38,17 +38,17 @@ impl AdminRequest for DescribeConfigs<'_> {
         DescribeConfigsRequest { resources: self.0.iter().map(resource).collect(), ..Default::default() }.into()
     }
 
-    fn read(&self, response: Response) -> Result<Self::Answer, Refused> {
+    fn read(&self, response: Response) -> Result<Self::Answer, ApiError> {
         match response {
             Response::DescribeConfigs(response) if response.results.len() == self.0.len() => {
                 Ok(response.results.iter().map(|it| (it.resource_name.detached(), configs(it))).collect())
             }
-            _ => Err(Refused::foreign()),
+            _ => Err(ApiError::foreign()),
         }
     }
 }
 
-fn configs(result: &DescribeConfigsResult) -> Result<Configs, Refused> {
+fn configs(result: &DescribeConfigsResult) -> Result<Configs, ApiError> {
     check(&result.resource_name, result.error_code, result.error_message.as_ref())?;
     let mut configs = Configs::default();
     for config in &result.configs {
@@ -92,8 +92,8 @@ impl AdminRequest for CreateTopics<'_> {
         CreateTopicsRequest { topics: topics.collect(), timeout_ms, validate_only, ..Default::default() }.into()
     }
 
-    fn read(&self, response: Response) -> Result<(), Refused> {
-        let Response::CreateTopics(response) = response else { return Err(Refused::foreign()) };
+    fn read(&self, response: Response) -> Result<(), ApiError> {
+        let Response::CreateTopics(response) = response else { return Err(ApiError::foreign()) };
         // An earlier attempt or another node has created it. The next plan shows whether it differs.
         let mut results = response.topics.iter().filter(|it| it.error_code != ErrorCode::TOPIC_ALREADY_EXISTS);
         results.try_for_each(|it| check(&it.name, it.error_code, it.error_message.as_ref()))
@@ -133,16 +133,16 @@ impl AdminRequest for AlterConfigs<'_> {
         .into()
     }
 
-    fn read(&self, response: Response) -> Result<(), Refused> {
-        let Response::IncrementalAlterConfigs(response) = response else { return Err(Refused::foreign()) };
+    fn read(&self, response: Response) -> Result<(), ApiError> {
+        let Response::IncrementalAlterConfigs(response) = response else { return Err(ApiError::foreign()) };
         response.responses.iter().try_for_each(|it| check(&it.resource_name, it.error_code, it.error_message.as_ref()))
     }
 }
 
-pub fn check(topic: &str, code: ErrorCode, message: Option<&Text>) -> Result<(), Refused> {
+pub fn check(topic: &str, code: ErrorCode, message: Option<&Text>) -> Result<(), ApiError> {
     if code.is_ok() {
         return Ok(());
     }
     let why = message.filter(|it| !it.is_empty()).map(|it| format!(": {it}")).unwrap_or_default();
-    Err(Refused { code, message: Some(format!("topic {topic}{why}")) })
+    Err(ApiError { code, message: Some(format!("topic {topic}{why}")) })
 }

@@ -6,7 +6,7 @@ use crate::files::password;
 use crate::plan::{Action, Plan};
 use operations::error::{OperationError, ignoring};
 use operations::text::listed;
-use vltava_client::{Acl, AclPermission, AclResource, ConfigChange, ErrorCode, Resource, Target, Text};
+use vltava_client::{Acl, AclPermission, AclResource, ConfigChange, ConfigResource, ErrorCode, Target, Text};
 
 const ACLS_MAX: usize = 1000;
 /// Assumed for a topic that leaves the number to the brokers.
@@ -54,7 +54,8 @@ impl Cluster {
         let is_late = |change: &ConfigChange| is_split && *change == ConfigChange::Delete;
         self.alter_topics(plan, &|it| !is_late(it), validate_only).await?;
         if !defaults.is_empty() {
-            let altered = self.client.alter_configs(Resource::Broker(Text::default()), defaults, validate_only).await;
+            let altered =
+                self.client.alter_configs(ConfigResource::Broker(Text::default()), defaults, validate_only).await;
             altered.map_err(self.context("altering the cluster defaults"))?;
         }
         self.alter_topics(plan, &is_late, validate_only).await?;

@@ -9,7 +9,7 @@ use crate::selection::{Section, Selector};
 use metadata::default_replication::{GROWING, STATUS};
 use operations::schemas::{Error, RegistryClient, SubjectVersion, Version};
 use std::collections::{BTreeMap, BTreeSet};
-use vltava_client::{Config, ErrorCode, Text};
+use vltava_client::{ConfigEntry, ErrorCode, Text};
 
 #[derive(Default)]
 pub struct Export {
@@ -31,7 +31,7 @@ impl Cluster {
     async fn growing_topics(&self, names: &[Text]) -> Result<BTreeSet<Text>> {
         let described = self.client.topic_configs(names, &[Text::from_static(STATUS)]).await;
         let described = described.map_err(self.context("describing topics"))?.into_iter();
-        let is_growing = |configs: &Vec<Config>| Config::value_of(configs, STATUS) == Some(GROWING);
+        let is_growing = |configs: &Vec<ConfigEntry>| ConfigEntry::value_of(configs, STATUS) == Some(GROWING);
         Ok(described.filter(|(_, configs)| configs.as_ref().is_ok_and(is_growing)).map(|(name, _)| name).collect())
     }
 

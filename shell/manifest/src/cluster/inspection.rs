@@ -16,7 +16,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use vltava_client::batches::DescribeTopics;
 use vltava_client::requests::{Admin, DescribeAcls};
 use vltava_client::{
-    Acl, AclFilter, AclPattern, AclResource, ConfigSource, Error, ErrorCode, NodeId, Resource, Target, Text, Topic,
+    Acl, AclFilter, AclPattern, AclResource, ConfigResource, ConfigSource, Error, ErrorCode, NodeId, Target, Text,
+    Topic,
 };
 
 /// A name that is unlikely to have an ACL of its own.
@@ -69,7 +70,7 @@ impl Cluster {
         // Kafka lists its brokers in a random order.
         let node = overview.brokers.iter().map(|it| it.node).filter(|it| self.node.is_none_or(|own| own == *it)).min();
         let node = node.ok_or_else(|| OperationError::failed("the broker has not joined its cluster yet"))?;
-        let configs = unless_denied(self.client.configs(Resource::broker(node)).await);
+        let configs = unless_denied(self.client.configs(ConfigResource::broker(node)).await);
         let configs = configs.map_err(self.context("describing a broker"))?.unwrap_or_default();
         let find = |name: &str| configs.iter().find(|it| it.name == name);
         let (mut authorizer, _) = operations::acl::authorizer_of(&configs);
@@ -137,7 +138,7 @@ impl Cluster {
     }
 
     pub(super) async fn read_defaults(&self, node: NodeId, snapshot: &mut Snapshot) -> Result<()> {
-        let configs = self.client.configs_from(node, Resource::Broker(Text::default())).await;
+        let configs = self.client.configs_from(node, ConfigResource::Broker(Text::default())).await;
         for config in configs.map_err(self.context("describing the cluster defaults"))? {
             // Vltava also lists the synonyms of a default.
             let is_own = config.synonyms.first().is_none_or(|it| it.0 == config.name);

@@ -69,7 +69,7 @@ impl Check {
             let directories = Some(directories?).filter(|it| !it.is_empty());
             let directories = directories.ok_or("that needs Describe on the cluster".to_owned())?;
             for replica in directories.into_iter().flat_map(|it| it.replicas).filter(|it| !it.is_future) {
-                let size = sizes.entry(replica.spot.0).or_default();
+                let size = sizes.entry(replica.partition.0).or_default();
                 *size = size.saturating_add(replica.size_bytes);
             }
         }

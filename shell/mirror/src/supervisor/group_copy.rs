@@ -12,7 +12,9 @@ use super::{Statuses, Supervisor, title};
 use crate::groups::{self, Group, Position, Positions};
 use crate::{Error, Name, Result};
 use client::Target;
-use client::admin::{AlterConfigs, Config, ConfigChange, ConfigSource, DeleteOffsets, DescribeConfigs, Resource};
+use client::admin::{
+    AlterConfigs, ConfigChange, ConfigEntry, ConfigResource, ConfigSource, DeleteOffsets, DescribeConfigs,
+};
 use coordinator::restore::resume_at;
 use futures_util::FutureExt;
 use std::collections::{BTreeMap, BTreeSet};
@@ -108,12 +110,12 @@ impl Supervisor {
 
     /// Without its `share.isolation.level`, a share group could receive aborted records.
     async fn copy_settings(&self, id: &Text) -> Result<()> {
-        let resource = Resource::Group(id.clone());
+        let resource = ConfigResource::Group(id.clone());
         let source = self.source.request(Target::Any, DescribeConfigs(resource.clone())).await?;
         let here = self.local.request(Target::Any, DescribeConfigs(resource.clone())).await?;
-        let change = |here: &Config| {
+        let change = |here: &ConfigEntry| {
             // A value that equals the default here is set too, because a share group's defaults depend on its age and topics.
-            let is_missing = |it: &Config| here.source != ConfigSource::Group || it.value != here.value;
+            let is_missing = |it: &ConfigEntry| here.source != ConfigSource::Group || it.value != here.value;
             let source =
                 source.iter().find(|it| it.name == here.name && it.source == ConfigSource::Group && is_missing(it))?;
             Some((here.name.as_str().into(), ConfigChange::Set(source.value.as_deref()?.into())))
@@ -131,17 +133,21 @@ impl Supervisor {
         for (id, (_, copied)) in
             earlier.iter().filter(|(id, (it, _))| !it.is_share && groups::is_selected(&self.link.spec, id))
         {
-            let mut spots = Vec::from_iter(copied.keys().filter(|name| snapshot.lacks_position(id, name)).cloned());
-            if spots.is_empty() {
+            let mut partitions =
+                Vec::from_iter(copied.keys().filter(|name| snapshot.lacks_position(id, name)).cloned());
+            if partitions.is_empty() {
                 continue;
             }
             let group = self.local.find_group(id, false).await?;
             let here = self.local.positions(&group, None).await?;
-            spots.retain(|name| {
+            partitions.retain(|name| {
                 here.get(name).is_some_and(|it| it.offset <= copied[name].offset.max(snapshot.partitions[name].start))
             });
             // A group that is in use here keeps them.
-            match self.local.request(Target::Node(group.coordinator), DeleteOffsets { group: id.clone(), spots }).await
+            match self
+                .local
+                .request(Target::Node(group.coordinator), DeleteOffsets { group: id.clone(), partitions })
+                .await
             {
                 Err(error) if !is_in_use(&error) => return Err(error),
                 Ok(_) | Err(_) => {}

@@ -12,7 +12,7 @@ use super::{Subject, Supervisor};
 use crate::peer::{Peer, Topology};
 use crate::requests::Action;
 use crate::{Error, Phase, Result, Spec};
-use client::admin::{Config, ConfigSource, DescribeTopicConfigs};
+use client::admin::{ConfigEntry, ConfigSource, DescribeTopicConfigs};
 use client::{Target, Topic};
 use metadata::Image;
 use metadata::config::{self, Overrides, ResourceKind};
@@ -224,9 +224,9 @@ fn in_kafka_terms<'a>(name: &str, value: &'a str) -> &'a str {
     }
 }
 
-fn mirrored_configs(spec: &Spec, source: &[Config]) -> Result<Overrides> {
+fn mirrored_configs(spec: &Spec, source: &[ConfigEntry]) -> Result<Overrides> {
     let mut configs = Overrides::new();
-    for Config { name, value, source, .. } in source {
+    for ConfigEntry { name, value, source, .. } in source {
         let (Some(value), is_essential) = (value, ESSENTIAL.contains(&name.as_str())) else { continue };
         let value = in_kafka_terms(name, value);
         if name == OLD_TIMESTAMP_LIMIT {

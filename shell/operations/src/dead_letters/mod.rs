@@ -13,7 +13,9 @@ use metadata::dead_letters::default_topic;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::time::Duration;
-use vltava_client::{Config, ConfigSource, ErrorCode, Offset, OffsetAt, Resource, Text, Topic, TopicPartition};
+use vltava_client::{
+    ConfigEntry, ConfigResource, ConfigSource, ErrorCode, Offset, OffsetSpec, Text, Topic, TopicPartition,
+};
 
 /// With a share group's id, names the consumer group whose committed offsets say which letters were sent back.
 pub const POSITION_GROUP_PREFIX: &str = "vltava-redrive.";
@@ -37,7 +39,7 @@ pub struct Queue<'a> {
 impl<'a> Queue<'a> {
     pub async fn open(session: &dyn AdminSession, group: &'a str) -> Result<Queue<'a>, OperationError> {
         let doing = format!("describing the configuration of group `{group}`");
-        let configs = session.request(doing, session.client().configs(Resource::Group(group.into()))).await?;
+        let configs = session.request(doing, session.client().configs(ConfigResource::Group(group.into()))).await?;
         let named = configs.iter().find(|config| config.name == TOPIC_CONFIG && config.source == ConfigSource::Group);
         let names = match named {
             Some(config) => Vec::from_iter(config.value.as_deref().filter(|topic| !topic.is_empty()).map(Text::from)),
@@ -71,7 +73,7 @@ impl<'a> Queue<'a> {
                 )
                 .await
         };
-        let (starts, ends) = (list(OffsetAt::Earliest).await?, list(OffsetAt::Latest).await?);
+        let (starts, ends) = (list(OffsetSpec::Earliest).await?, list(OffsetSpec::Latest).await?);
         let range = |(topic_partition, end): (TopicPartition, Option<Offset>)| {
             Some((topic_partition.clone(), (*starts.get(&topic_partition)?)?..end?))
         };
@@ -118,8 +120,9 @@ async fn describe(session: &dyn AdminSession, topic: &Text) -> Result<Option<Top
 async fn warn_of_invalid_target(session: &dyn AdminSession, topic: &Text, exists: bool) {
     let problem = if exists {
         // The command does not require the permission to describe the topic's configuration.
-        let configs = session.client().configs(Resource::Topic(topic.clone())).await.unwrap_or_default();
-        if Config::value_of(&configs, OPT_IN_CONFIG).is_none_or(|value| value.trim().eq_ignore_ascii_case("true")) {
+        let configs = session.client().configs(ConfigResource::Topic(topic.clone())).await.unwrap_or_default();
+        if ConfigEntry::value_of(&configs, OPT_IN_CONFIG).is_none_or(|value| value.trim().eq_ignore_ascii_case("true"))
+        {
             return;
         }
         format!("does not have {OPT_IN_CONFIG}=true")

@@ -8,8 +8,8 @@ use std::collections::BTreeMap;
 use std::time::Instant;
 use vltava_client::batches::{FetchBatches, Visibility};
 use vltava_client::{
-    Config, ConsumedRecord, Consumer, ConsumerOptions, Error, ErrorCode, Offset, OffsetAt, Reset, Resource, Text,
-    TopicId, TopicPartition,
+    AutoOffsetReset, ConfigEntry, ConfigResource, ConsumedRecord, Consumer, ConsumerOptions, Error, ErrorCode, Offset,
+    OffsetSpec, Text, TopicId, TopicPartition,
 };
 
 /// The partitions whose last poll is kept. Each holds about one fetch, 1 MiB.
@@ -49,7 +49,7 @@ impl<'a> Originals<'a> {
         let [consumer, uncommitted] = [true, false].map(|read_committed| {
             // A fetch that waits at the end of one partition would delay the next lookup.
             let options = ConsumerOptions { read_committed, fetch_wait_ms: 10, ..ConsumerOptions::default() };
-            session.client().consumer(ConsumerOptions { reset: Reset::None, ..options })
+            session.client().consumer(ConsumerOptions { reset: AutoOffsetReset::None, ..options })
         });
         Originals { session, consumer, uncommitted, cached: BTreeMap::new(), ahead_ms_max: None }
     }
@@ -82,8 +82,8 @@ impl<'a> Originals<'a> {
         }
         if self.ahead_ms_max.as_ref().is_none_or(|(known, _)| known != topic) {
             // Dead letters do not require the permission to describe the topic's configuration.
-            let configs = self.session.client().configs(Resource::Topic(topic.clone())).await.unwrap_or_default();
-            let value = Config::value_of(&configs, AHEAD_CONFIG);
+            let configs = self.session.client().configs(ConfigResource::Topic(topic.clone())).await.unwrap_or_default();
+            let value = ConfigEntry::value_of(&configs, AHEAD_CONFIG);
             self.ahead_ms_max = Some((topic.clone(), value.and_then(|value| value.parse().ok()).unwrap_or(i64::MAX)));
         }
         self.ahead_ms_max.as_ref().is_some_and(|(_, ms_max)| ahead_ms > *ms_max)
@@ -100,7 +100,7 @@ impl<'a> Originals<'a> {
 
     /// The id is read last, so that the records of a recreated topic never get the id of its predecessor.
     async fn fetch_with_id(&self, source: &TopicPartition, offset: Offset) -> Result<Option<Polled>, Error> {
-        let ends = self.session.client().list_offsets([source.clone()], OffsetAt::Latest).await?;
+        let ends = self.session.client().list_offsets([source.clone()], OffsetSpec::Latest).await?;
         if ends.get(source).is_none_or(|end| *end <= Some(offset)) {
             return Ok(Some(Polled::default()));
         }

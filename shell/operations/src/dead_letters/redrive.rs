@@ -16,8 +16,8 @@ use std::pin::pin;
 use std::task::Poll;
 use std::time::{Duration, Instant};
 use vltava_client::{
-    Codec, Consumer, ConsumerOptions, Error, ErrorCode, GroupOptions, Offset, Producer, ProducerOptions,
-    ProducerRecord, Reset, Text, Topic, TopicPartition,
+    AutoOffsetReset, Codec, Consumer, ConsumerOptions, Error, ErrorCode, GroupOptions, Offset, Producer,
+    ProducerOptions, ProducerRecord, Text, Topic, TopicPartition,
 };
 
 /// How long the partitions of a killed run stay assigned to it.
@@ -112,7 +112,7 @@ impl<'a, 'b> Redrive<'a, 'b> {
             auto_commit_ms: None,
             ..GroupOptions::default()
         };
-        let (group, reset, poll_records_max) = (Some(group), Reset::Earliest, POLL_RECORDS);
+        let (group, reset, poll_records_max) = (Some(group), AutoOffsetReset::Earliest, POLL_RECORDS);
         let consumer =
             session.client().consumer(ConsumerOptions { group, reset, poll_records_max, ..Default::default() });
         let (producer, originals) = (producer(session, Codec::None), Originals::new(session));
@@ -165,7 +165,8 @@ impl<'a, 'b> Redrive<'a, 'b> {
         let record = self.tally.record_for(entry).await?;
         let topic = record.as_ref().map(|record| record.topic.clone());
         if let Some(record) = record {
-            let doing = format!("sending {} to topic `{}`", location(&entry.spot, entry.letter.offset), record.topic);
+            let doing =
+                format!("sending {} to topic `{}`", location(&entry.partition, entry.letter.offset), record.topic);
             self.tally
                 .session
                 .request(doing, self.deliver(record))
@@ -173,7 +174,7 @@ impl<'a, 'b> Redrive<'a, 'b> {
                 .map_err(|error| self.tally.with_skip_hint(entry, error))?;
         }
         self.tally.add(topic);
-        self.commit(BTreeMap::from([(entry.spot.clone(), entry.letter.offset.next())])).await
+        self.commit(BTreeMap::from([(entry.partition.clone(), entry.letter.offset.next())])).await
     }
 
     /// Its producer may have compressed a record that is too large, with an unknown codec.
@@ -267,7 +268,7 @@ impl Tally<'_> {
                 }
             },
         };
-        self.bar.warn(&format!("skipping {}: {why}", location(&entry.spot, entry.letter.offset)));
+        self.bar.warn(&format!("skipping {}: {why}", location(&entry.partition, entry.letter.offset)));
         Ok(None)
     }
 
@@ -286,7 +287,7 @@ impl Tally<'_> {
 
     /// A letter that may succeed later stops the run, since the position cannot pass it without losing it.
     fn with_skip_hint(&self, entry: &Entry, error: OperationError) -> OperationError {
-        let ((topic, partition), offset) = (&entry.spot, entry.letter.offset);
+        let ((topic, partition), offset) = (&entry.partition, entry.letter.offset);
         let (frontend, group, next) = (self.session.frontend(), &self.queue.position_group, offset.next());
         let skip = match frontend {
             Frontend::CommandLine => {
@@ -297,7 +298,7 @@ impl Tally<'_> {
         let hint = format!(
             "fix that and {}, or skip {} {skip}, which also skips the pending letters before it",
             retry_advice(frontend),
-            location(&entry.spot, offset),
+            location(&entry.partition, offset),
         );
         error.map_message(|why| format!("{why}; {}", printable(&hint)))
     }

@@ -8,12 +8,12 @@ use crate::session::AdminSession;
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::Range;
 use std::time::Instant;
-use vltava_client::{ConsumedRecord, Consumer, ConsumerOptions, Error, Offset, Reset, TopicPartition};
+use vltava_client::{AutoOffsetReset, ConsumedRecord, Consumer, ConsumerOptions, Error, Offset, TopicPartition};
 
 /// A dead letter and the record that it stands for.
 pub struct Entry {
     /// The topic and partition of the dead letter.
-    pub spot: TopicPartition,
+    pub partition: TopicPartition,
     pub letter: ConsumedRecord,
     /// `None` if the error headers are invalid.
     pub failure: Option<Failure>,
@@ -36,13 +36,13 @@ impl Entry {
         };
         let is_undecided = matches!(original, Original::Undecided);
         let original = if let Original::Found(record) = original { Some(record) } else { None };
-        Ok(Entry { spot: topic_partition, letter, failure, original, is_undecided })
+        Ok(Entry { partition: topic_partition, letter, failure, original, is_undecided })
     }
 
     /// `processed`, `invalid`, `undecided`, `gone` or `pending`.
     pub fn status(&self, pending: &BTreeMap<TopicPartition, Range<Offset>>) -> &'static str {
         match self {
-            _ if pending.get(&self.spot).is_none_or(|range| self.letter.offset < range.start) => "processed",
+            _ if pending.get(&self.partition).is_none_or(|range| self.letter.offset < range.start) => "processed",
             Entry { failure: None, .. } => "invalid",
             Entry { is_undecided: true, .. } => "undecided",
             Entry { original: None, .. } => "gone",
@@ -69,7 +69,8 @@ impl<'a> Scan<'a> {
         mut ranges: BTreeMap<TopicPartition, Range<Offset>>,
     ) -> Scan<'a> {
         ranges.retain(|_, range| !range.is_empty());
-        let options = ConsumerOptions { reset: Reset::Earliest, fetch_wait_ms: 10, ..ConsumerOptions::default() };
+        let options =
+            ConsumerOptions { reset: AutoOffsetReset::Earliest, fetch_wait_ms: 10, ..ConsumerOptions::default() };
         let (consumer, originals) = (session.client().consumer(options), Originals::new(session));
         Scan { session, queue, consumer, originals, ranges, polled: VecDeque::new() }
     }

@@ -4,7 +4,9 @@ use crate::{conditions::Conditions, health::Health, mirror::Summary, racks::Lead
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::time::Duration;
-use vltava_client::{ClusterPlan, Config, Error, HealthIssue, LogDir, NodeId, Overview, Quorum, Text, TopicPartition};
+use vltava_client::{
+    ClusterPlan, ConfigEntry, Error, HealthIssue, LogDir, NodeId, Overview, Quorum, Text, TopicPartition,
+};
 
 #[derive(Default)]
 pub struct Evidence {
@@ -92,7 +94,7 @@ pub struct Node {
     /// `None` if it did not report them.
     pub issues: Option<Vec<Issue>>,
     pub dirs: Vec<LogDir>,
-    pub configs: Vec<Config>,
+    pub configs: Vec<ConfigEntry>,
 }
 
 impl Node {
@@ -124,7 +126,7 @@ pub struct Workload {
     /// Only of a controller that cannot be asked for its health.
     pub plan: Option<ClusterPlan>,
     /// The settings in `TOPIC_CONFIGS`.
-    pub topic_configs: BTreeMap<Text, Vec<Config>>,
+    pub topic_configs: BTreeMap<Text, Vec<ConfigEntry>>,
     /// The offsets topic and the schema registry's, if the cluster has confirmed that they do not exist.
     pub absent_topics: Vec<String>,
     pub usage: Option<ClusterUsage>,

@@ -2,7 +2,7 @@
 
 use super::{Cluster, Finding, NOTE, PROBLEM, Workload};
 use crate::names::{CONSUMER_OFFSETS, SHARE_GROUP_STATE, TRANSACTION_STATE};
-use vltava_client::Config;
+use vltava_client::ConfigEntry;
 
 /// Each topic, what it holds, and the broker setting for its replication factor.
 const TOPICS: [(&str, &str, &str); 3] = [
@@ -22,7 +22,7 @@ pub(super) fn findings(Cluster { metadata: overview, nodes, .. }: &Cluster, work
         if name == SHARE_GROUP_STATE {
             findings.extend(share_state_cleanup(configs));
         } else if let Some(policy) =
-            Config::value_of(configs, "cleanup.policy").filter(|policy| policy.contains("delete"))
+            ConfigEntry::value_of(configs, "cleanup.policy").filter(|policy| policy.contains("delete"))
         {
             let what = format!("it has cleanup.policy={policy}, so retention deletes {content} still in use");
             let fix = format!(
@@ -33,7 +33,7 @@ pub(super) fn findings(Cluster { metadata: overview, nodes, .. }: &Cluster, work
         }
         let configured = nodes
             .values()
-            .find_map(|it| Config::value_of(&it.configs, setting)?.parse().ok())
+            .find_map(|it| ConfigEntry::value_of(&it.configs, setting)?.parse().ok())
             .unwrap_or(DEFAULT_FACTOR);
         let wanted = configured.min(overview.brokers.len());
         let factor = topic.partitions.iter().map(|partition| partition.replicas.len()).min();
@@ -55,7 +55,7 @@ fn of_absent(name: &str, Workload { topic_configs: topics, .. }: &Workload) -> O
         let fix = "set each group's offsets with `vltava group reset-offsets` before its consumers restart";
         return topics.contains_key(SHARE_GROUP_STATE).then(|| Finding::new(PROBLEM, about, what).fix(fix));
     }
-    let validates = |it: &Config| it.name.contains(".schema.validation") && it.value.as_deref() == Some("true");
+    let validates = |it: &ConfigEntry| it.name.contains(".schema.validation") && it.value.as_deref() == Some("true");
     let (topic, _) = topics.iter().find(|(_, configs)| configs.iter().any(validates))?;
     let what = format!("it was deleted, or no schema is registered yet, so topic {topic} rejects what it validates");
     Some(Finding::new(NOTE, about, what).fix("if it was deleted, restore it before any schema is registered again"))
@@ -63,13 +63,13 @@ fn of_absent(name: &str, Workload { topic_configs: topics, .. }: &Workload) -> O
 
 /// Share state is stored as snapshots and updates that the coordinator prunes itself. Compaction would drop updates, and
 /// retention would drop both.
-fn share_state_cleanup(configs: &[Config]) -> Option<Finding> {
+fn share_state_cleanup(configs: &[ConfigEntry]) -> Option<Finding> {
     let safe = [("cleanup.policy", "delete"), ("retention.ms", "-1"), ("retention.bytes", "-1")];
     let is_unsafe =
         |name: &str, found: &str| if name == "cleanup.policy" { found.contains("compact") } else { found != "-1" };
     let (mut found, mut options) = (Vec::new(), String::new());
     for (name, wanted) in safe {
-        if let Some(value) = Config::value_of(configs, name).filter(|value| is_unsafe(name, value)) {
+        if let Some(value) = ConfigEntry::value_of(configs, name).filter(|value| is_unsafe(name, value)) {
             found.push(format!("{name}={value}"));
             options += &format!(" --config {name}={wanted}");
         }

@@ -6,7 +6,7 @@ use crate::text::{count_as, listed, name, seconds, shell_words, some};
 use crate::usage::offenders;
 use metadata::config::RETENTION_PAUSED;
 use metadata::health::Trait;
-use vltava_client::{Config, ConfigSource, NodeId};
+use vltava_client::{ConfigEntry, ConfigSource, NodeId};
 
 /// A larger clock skew affects timestamps, transaction timeouts and retention.
 const SKEW_MS_MAX: u64 = 2000;
@@ -49,7 +49,7 @@ fn of_controller(id: NodeId, Workload { clock_skew_ms, plan, .. }: &Workload) ->
     found
 }
 
-fn paused_retention(id: NodeId, configs: &[Config]) -> Option<Finding> {
+fn paused_retention(id: NodeId, configs: &[ConfigEntry]) -> Option<Finding> {
     let config = configs.iter().find(|config| config.name == RETENTION_PAUSED)?;
     let is_true = |value: &Option<String>| value.as_ref().is_some_and(|value| value.eq_ignore_ascii_case("true"));
     let is_in_file = config.synonyms.iter().any(|(_, it, source)| *source == ConfigSource::BrokerFile && is_true(it));

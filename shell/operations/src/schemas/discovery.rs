@@ -7,7 +7,7 @@ use super::http::HttpTransport;
 use super::settings::{Properties, Settings, Url, parse_url};
 use crate::error::OperationError;
 use std::time::Duration;
-use vltava_client::{Client, ClusterDescription, Config, Resource, host_and_port, is_loopback, is_wildcard};
+use vltava_client::{Client, ClusterDescription, ConfigEntry, ConfigResource, host_and_port, is_loopback, is_wildcard};
 
 /// The distance from a broker's client port to that of its registry.
 pub const PORT_OFFSET: u16 = 8989;
@@ -58,9 +58,9 @@ pub async fn configured_addresses(
     brokers.sort_by_key(|broker| !bootstrap.contains(&(broker.host.clone(), broker.port)));
     let mut addresses = Vec::new();
     for broker in brokers.into_iter().take(BROKERS_MAX) {
-        let resource = Resource::broker(broker.node);
+        let resource = ConfigResource::broker(broker.node);
         let Ok(configs) = client.configs_from(broker.node, resource).await else { continue };
-        let setting = |name: &str| Config::value_of(&configs, name);
+        let setting = |name: &str| ConfigEntry::value_of(&configs, name);
         let Some((host, port)) = listen_address(setting("vltava.schema.registry.listen"), setting("listeners")) else {
             continue;
         };

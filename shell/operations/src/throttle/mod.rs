@@ -10,7 +10,7 @@ use crate::plan::Move;
 use crate::session::AdminSession;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
-use vltava_client::{ConfigChange, NodeId, Resource, Text, TopicPartition};
+use vltava_client::{ConfigChange, ConfigResource, NodeId, Text, TopicPartition};
 
 pub const RATES: [&str; 2] = ["leader.replication.throttled.rate", "follower.replication.throttled.rate"];
 pub const LEADERS: &str = "leader.replication.throttled.replicas";
@@ -79,7 +79,7 @@ pub async fn set(
     copies: &Copies,
 ) -> Result<(), OperationError> {
     for ((topic, setting), replicas) in lists(copies) {
-        alter(session, Resource::Topic(topic.clone()), &[setting], Some(&replicas)).await.map_err(not_set)?;
+        alter(session, ConfigResource::Topic(topic.clone()), &[setting], Some(&replicas)).await.map_err(not_set)?;
     }
     set_rates(session, &(&involved(copies) & live), &RATES, rate).await
 }
@@ -96,7 +96,7 @@ pub async fn set_rates(
     rate: Rate,
 ) -> Result<(), OperationError> {
     for node in brokers {
-        alter(session, Resource::broker(*node), names, Some(&rate.0.to_string())).await.map_err(not_set)?;
+        alter(session, ConfigResource::broker(*node), names, Some(&rate.0.to_string())).await.map_err(not_set)?;
     }
     Ok(())
 }
@@ -111,8 +111,10 @@ pub async fn clear_temporary(session: &dyn AdminSession, live: &BTreeSet<NodeId>
     // A principal that may not change throttles often cannot see them either, and must not be told that they are gone.
     if let Some(node) = live.first() {
         let changes = vec![(Text::from_static(RATES[0]), ConfigChange::Delete)];
-        let validated = session
-            .request("changing throttles", session.client().alter_configs(Resource::broker(*node), changes, true));
+        let validated = session.request(
+            "changing throttles",
+            session.client().alter_configs(ConfigResource::broker(*node), changes, true),
+        );
         errors.extend(validated.await.err().map(|error| error.message));
     }
     match Temporary::begin(session, live).await {
@@ -126,7 +128,9 @@ pub async fn clear_temporary(session: &dyn AdminSession, live: &BTreeSet<NodeId>
 pub async fn clear_topics(session: &dyn AdminSession, topics: &BTreeSet<String>) -> Vec<OperationError> {
     let mut errors = Vec::new();
     for topic in topics {
-        errors.extend(alter(session, Resource::Topic(topic.as_str().into()), &[LEADERS, FOLLOWERS], None).await.err());
+        errors.extend(
+            alter(session, ConfigResource::Topic(topic.as_str().into()), &[LEADERS, FOLLOWERS], None).await.err(),
+        );
     }
     errors
 }
@@ -139,7 +143,7 @@ pub async fn clear_rates(
 ) -> Vec<OperationError> {
     let mut errors = Vec::new();
     for node in brokers {
-        errors.extend(alter(session, Resource::broker(*node), names, None).await.err());
+        errors.extend(alter(session, ConfigResource::broker(*node), names, None).await.err());
     }
     errors
 }
@@ -158,7 +162,7 @@ fn lists(copies: &Copies) -> BTreeMap<(&Text, &'static str), String> {
 /// Deletes the settings if there is no value.
 async fn alter(
     session: &dyn AdminSession,
-    resource: Resource,
+    resource: ConfigResource,
     names: &[&'static str],
     value: Option<&str>,
 ) -> Result<(), OperationError> {

@@ -11,12 +11,12 @@ use crate::error::OperationError;
 use crate::session::AdminSession;
 use crate::text::listed;
 use std::collections::{BTreeMap, BTreeSet};
-use vltava_client::{Config, ConfigSource, NodeId, Resource, Text};
+use vltava_client::{ConfigEntry, ConfigResource, ConfigSource, NodeId, Text};
 
 const LISTS: [&str; 2] = [LEADERS, FOLLOWERS];
 const ALL: &str = "*";
 
-type Setting = (Resource, &'static str);
+type Setting = (ConfigResource, &'static str);
 
 pub struct Temporary<'a> {
     session: &'a dyn AdminSession,
@@ -38,8 +38,8 @@ impl<'a> Temporary<'a> {
         let mut brokers = BTreeSet::new();
         // A principal that may not describe a topic's configs cannot change them either.
         for (topic, configs) in described.into_iter().filter_map(|(topic, configs)| Some((topic, configs.ok()?))) {
-            let values = LISTS.map(|name| Config::value_of(&configs, name).unwrap_or_default().to_owned());
-            let settings = LISTS.map(|name| (Resource::Topic(topic.clone()), name));
+            let values = LISTS.map(|name| ConfigEntry::value_of(&configs, name).unwrap_or_default().to_owned());
+            let settings = LISTS.map(|name| (ConfigResource::Topic(topic.clone()), name));
             if let Some(nodes) = brokers_of_moves(&values) {
                 brokers.extend(nodes);
                 throttle.restore.extend(settings.map(|setting| (setting, None)));
@@ -49,8 +49,9 @@ impl<'a> Temporary<'a> {
         }
         // Beside a standing list, the rates may be the operator's.
         if throttle.standing.is_empty() {
-            let rates =
-                brokers.intersection(live).flat_map(|node| RATES.map(|name| ((Resource::broker(*node), name), None)));
+            let rates = brokers
+                .intersection(live)
+                .flat_map(|node| RATES.map(|name| ((ConfigResource::broker(*node), name), None)));
             throttle.restore.extend(rates);
         }
         Ok(throttle)
@@ -59,7 +60,7 @@ impl<'a> Temporary<'a> {
     /// Throttles these copies. If it fails, the caller must not start them, because they would run at full speed.
     pub async fn set(&mut self, rate: Rate, copies: &Copies) -> Result<(), OperationError> {
         for ((topic, name), own) in lists(copies) {
-            let setting = (Resource::Topic(topic.clone()), name);
+            let setting = (ConfigResource::Topic(topic.clone()), name);
             let standing = self.standing.get(&setting).cloned();
             let list = match standing.as_deref() {
                 Some(ALL) => continue,
@@ -81,10 +82,12 @@ impl<'a> Temporary<'a> {
     }
 
     async fn set_rates(&mut self, node: NodeId, rate: Rate) -> Result<(), OperationError> {
-        let configs =
-            self.session.request("describing throttles", self.session.client().configs(Resource::broker(node))).await?;
+        let configs = self
+            .session
+            .request("describing throttles", self.session.client().configs(ConfigResource::broker(node)))
+            .await?;
         for name in RATES {
-            let setting = (Resource::broker(node), name);
+            let setting = (ConfigResource::broker(node), name);
             let own = configs.iter().find(|it| it.name == name).filter(|it| it.source == ConfigSource::Broker);
             match own.filter(|_| !self.restore.contains_key(&setting)).map(|it| it.value.clone()) {
                 // Older releases of Kafka hide the value, so it could not be restored.
@@ -123,7 +126,7 @@ impl<'a> Temporary<'a> {
 }
 
 fn title((resource, name): &Setting) -> String {
-    if let Resource::Broker(node) = resource { format!("broker {node} {name}") } else { (*name).to_owned() }
+    if let ConfigResource::Broker(node) = resource { format!("broker {node} {name}") } else { (*name).to_owned() }
 }
 
 /// The brokers in a topic's leader and follower lists, if those throttle a reassignment: both name the same partitions, and

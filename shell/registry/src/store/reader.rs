@@ -11,7 +11,7 @@ use std::time::{Duration, SystemTime};
 use tokio::time::Instant;
 use vltava_client::batches::{Batches, FetchBatches, Header, Invalid, ListOffsets, Sequence, crc_matches, records};
 use vltava_client::text::escape_controls;
-use vltava_client::{ErrorCode, Offset, OffsetAt};
+use vltava_client::{ErrorCode, Offset, OffsetSpec};
 
 /// No `delete.retention.ms` that lets a consumer see tombstones is shorter.
 const ABSENCE_SAFE: Duration = Duration::from_millis(200);
@@ -104,7 +104,7 @@ impl Store {
             return Ok(());
         };
         self.confirm_leader(&leader).await?;
-        let end = self.offset(&leader, OffsetAt::Latest).await?;
+        let end = self.offset(&leader, OffsetSpec::Latest).await?;
         let mut next = match &reader.log.position {
             Some((known, _)) if known.topic_id == leader.topic_id && known.epoch > leader.epoch => {
                 return Err(Failure::Temporary("a broker has outdated metadata".to_owned()));
@@ -119,7 +119,7 @@ impl Store {
             }
             Some(_) | None => {
                 reader.log.restart();
-                self.offset(&leader, OffsetAt::Earliest).await?
+                self.offset(&leader, OffsetSpec::Earliest).await?
             }
         };
         reader.log.position = Some((leader.clone(), next));
@@ -157,9 +157,10 @@ impl Store {
     }
 
     /// A new leader refuses this until its high watermark has caught up.
-    async fn offset(&self, leader: &Leader, at: OffsetAt) -> Result<Offset, Failure> {
+    async fn offset(&self, leader: &Leader, at: OffsetSpec) -> Result<Offset, Failure> {
         let client = self.client(Connection::Reads).await?;
-        let request = ListOffsets { spots: vec![leader.partition.clone()], at, read_committed: false, timeout_ms: 0 };
+        let request =
+            ListOffsets { partitions: vec![leader.partition.clone()], at, read_committed: false, timeout_ms: 0 };
         let found = client.request_once(leader.node, &request).await?.into_iter().next();
         let offset = found.map(|(_, result)| result).transpose().map_err(vltava_client::Error::from)?.flatten();
         offset.ok_or_else(|| Failure::Temporary("its leader returned no offset".to_owned()))

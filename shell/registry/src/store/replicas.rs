@@ -6,7 +6,7 @@ use metadata::Image;
 use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::time::Instant;
-use vltava_client::{ConfigChange, ConfigSource, NodeId, Resource};
+use vltava_client::{ConfigChange, ConfigResource, ConfigSource, NodeId};
 
 pub const REPLICAS: usize = 3;
 pub const MIN_IN_SYNC: (&str, &str) = ("min.insync.replicas", "2");
@@ -51,7 +51,8 @@ impl Store {
         if !lacks_min_in_sync(leader.in_sync_count, None) {
             return Ok(());
         }
-        let (client, topic) = (self.client(Connection::Appends).await?, Resource::Topic(leader.partition.0.clone()));
+        let (client, topic) =
+            (self.client(Connection::Appends).await?, ConfigResource::Topic(leader.partition.0.clone()));
         let configs = client.configs_from(leader.node, topic.clone()).await?;
         let Some(config) = configs.iter().find(|config| config.name == MIN_IN_SYNC.0) else { return Ok(()) };
         let value = config.value.as_deref();

@@ -6,7 +6,9 @@ use crate::api::ApiError;
 use crate::api::error::STORE_ERROR;
 use std::time::Duration;
 use vltava_client::batches::DescribeTopics;
-use vltava_client::{ErrorCode, LeaderEpoch, NewTopic, NodeId, PartitionIndex, Resource, TopicId, TopicPartition};
+use vltava_client::{
+    ConfigResource, ErrorCode, LeaderEpoch, NewTopic, NodeId, PartitionIndex, TopicId, TopicPartition,
+};
 
 const WITNESS_TIMEOUT: Duration = Duration::from_millis(300);
 /// The largest request's schema, with its key and a checkpoint.
@@ -104,7 +106,7 @@ impl Store {
 
     pub(super) async fn topic_config(&self, leader: &Leader, name: &str) -> Result<Option<String>, Failure> {
         let client = self.client(Connection::Reads).await?;
-        let configs = client.configs_from(leader.node, Resource::Topic(leader.partition.0.clone())).await?;
+        let configs = client.configs_from(leader.node, ConfigResource::Topic(leader.partition.0.clone())).await?;
         Ok(configs.into_iter().find(|config| config.name == name).and_then(|config| config.value))
     }
 

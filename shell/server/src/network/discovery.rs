@@ -13,7 +13,7 @@ use std::sync::mpsc;
 use std::thread;
 use std::time::{Duration, Instant};
 use vltava_client::stores::Secret;
-use vltava_client::{AdminConfig, Client, NodeVersions, Resource};
+use vltava_client::{AdminConfig, Client, ConfigResource, NodeVersions};
 
 const TIMEOUT: Duration = Duration::from_secs(3);
 /// The delay after a round in which no node responded.
@@ -183,7 +183,7 @@ pub fn refuse_joining_from_zookeeper(config: &Config, own: &[SocketAddr]) -> Res
     let has_only_quorum = move |node: &Address| {
         let defaults = with_client(node, &security, async |client, _| {
             client.quorum().await?;
-            client.configs(Resource::Broker(Text::default())).await
+            client.configs(ConfigResource::Broker(Text::default())).await
         });
         // A cluster that has moved its metadata from ZooKeeper is still found through it.
         defaults.ok()?.iter().all(|it| it.name != METADATA_HOME).then(|| node.clone())
@@ -224,8 +224,11 @@ pub fn restored_cluster_id(config: &Config, nodes: Vec<Address>) -> Option<Text>
         }
         // A listed voter may need this node's vote before it has any metadata.
         let wait = if voters.iter().any(|(_, voter)| voter == node) { Duration::ZERO } else { 2 * TIMEOUT };
-        let defaults =
-            || with_client(node, &security, async |client, _| client.configs(Resource::Broker(Text::default())).await);
+        let defaults = || {
+            with_client(node, &security, async |client, _| {
+                client.configs(ConfigResource::Broker(Text::default())).await
+            })
+        };
         let needs_zookeeper = || has_zookeeper && defaults().iter().flatten().any(|it| it.name == METADATA_HOME);
         (has_forked_quorum(node, &security, wait) && !needs_zookeeper()).then_some(id)
     };

@@ -3,7 +3,7 @@
 mod share;
 
 use std::time::{Duration, Instant};
-use vltava_client::{Client, Error, NewTopic, Offset, OffsetAt, PartitionIndex, ProducerOptions, ProducerRecord};
+use vltava_client::{Client, Error, NewTopic, Offset, OffsetSpec, PartitionIndex, ProducerOptions, ProducerRecord};
 use vltava_testing::{Fault, Operation, Options, TestBroker, TestCluster};
 
 fn run<F: Future<Output = Result<(), Error>>>(test: F) {
@@ -82,7 +82,7 @@ fn advancing_the_clock_triggers_retention() {
         let end = Instant::now() + Duration::from_secs(20);
         broker.clock().advance(Duration::from_secs(7200));
         send(&client, "rivers", "new").await?;
-        while client.list_offsets([topic_partition.clone()], OffsetAt::Earliest).await?[&topic_partition]
+        while client.list_offsets([topic_partition.clone()], OffsetSpec::Earliest).await?[&topic_partition]
             != Some(Offset(1))
         {
             assert!(Instant::now() < end, "retention ignores the advanced clock");

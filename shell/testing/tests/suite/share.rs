@@ -3,8 +3,8 @@
 use crate::{create, run, send};
 use std::time::Duration;
 use vltava_client::{
-    AcknowledgeType, AcknowledgementMode, Client, ConfigChange, ConsumerOptions, Error, ErrorCode, NewTopic, Offset,
-    PartitionIndex, Resource, ShareConsumer, ShareConsumerOptions, ShareRecord,
+    AcknowledgeType, AcknowledgementMode, Client, ConfigChange, ConfigResource, ConsumerOptions, Error, ErrorCode,
+    NewTopic, Offset, PartitionIndex, ShareConsumer, ShareConsumerOptions, ShareRecord,
 };
 use vltava_testing::{Options, TestBroker, TestCluster};
 
@@ -16,7 +16,7 @@ async fn queue(client: &Client, replicas: i16, configs: &[(&str, &str)]) -> Resu
     send(client, "jobs", "first").await?;
     let configs = configs.iter().chain([&("share.auto.offset.reset", "earliest")]);
     let changes = configs.map(|(name, value)| ((*name).into(), ConfigChange::Set((*value).into())));
-    client.alter_configs(Resource::Group("workers".into()), changes.collect(), false).await?;
+    client.alter_configs(ConfigResource::Group("workers".into()), changes.collect(), false).await?;
     member(client)
 }
 

@@ -75,7 +75,7 @@ async fn poll_typed(typed: &Typed) -> Result<Batch, Error> {
             }
             Ok(vec![(failure.partition, failure.record)])
         }
-        result => Ok(result?.into_iter().map(|typed| (typed.spot, typed.record)).collect()),
+        result => Ok(result?.into_iter().map(|typed| (typed.partition, typed.record)).collect()),
     }
 }
 
@@ -127,8 +127,10 @@ fn store(consumer: &Consumer, partition: &TopicPartition, offset: Offset) {
 
 async fn recover(consumer: &Consumer, error: Error) -> Result<(), Error> {
     match error {
-        Error::NoOffset { spot } if app().plan.is("start", "reset") && app().plan.is("auto.offset.reset", "none") => {
-            report_commit(consumer.seek(spot, START).await);
+        Error::NoOffset { partition }
+            if app().plan.is("start", "reset") && app().plan.is("auto.offset.reset", "none") =>
+        {
+            report_commit(consumer.seek(partition, START).await);
             Ok(())
         }
         error => Err(error),

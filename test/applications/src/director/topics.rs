@@ -6,8 +6,8 @@ use crate::records::{Records, START};
 use std::ops::Range;
 use std::time::Duration;
 use vltava_client::{
-    Client, Consumer, ConsumerConfig, ErrorCode, NewTopic, Offset, OffsetAt, PartitionIndex, Producer, ProducerConfig,
-    ProducerRecord, Timestamp, TopicPartition,
+    Client, Consumer, ConsumerConfig, ErrorCode, NewTopic, Offset, OffsetSpec, PartitionIndex, Producer,
+    ProducerConfig, ProducerRecord, Timestamp, TopicPartition,
 };
 
 pub async fn create(admin: &Client, name: &str, count: i32) -> Result<Vec<TopicPartition>> {
@@ -17,7 +17,7 @@ pub async fn create(admin: &Client, name: &str, count: i32) -> Result<Vec<TopicP
     }
     // A partition that is not ready causes retries, which reorder records without idempotence.
     let partitions = Vec::from_iter((0..count).map(|index| (name.into(), PartitionIndex(index))));
-    while admin.list_offsets(partitions.clone(), OffsetAt::Latest).await.is_err() {
+    while admin.list_offsets(partitions.clone(), OffsetSpec::Latest).await.is_err() {
         tokio::time::sleep(super::TICK).await;
     }
     Ok(partitions)

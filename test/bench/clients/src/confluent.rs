@@ -44,10 +44,10 @@ impl Reader for KafkaConsumer<Vec<u8>, Vec<u8>> {
         let config = ConsumerConfig::new(&options).expect("options");
         let (keys, values) = (ByteArrayDeserializer::default(), ByteArrayDeserializer::default());
         let mut consumer = KafkaConsumer::new(config, keys, values).expect("a consumer");
-        let spots: Vec<_> =
+        let partitions: Vec<_> =
             (0..load.partitions).map(|partition| TopicPartition::new(load.topic.clone(), partition)).collect();
-        consumer.assign(spots.clone()).await.expect("assigned");
-        consumer.seek_to_beginning(&spots).await.expect("sought");
+        consumer.assign(partitions.clone()).await.expect("assigned");
+        consumer.seek_to_beginning(&partitions).await.expect("sought");
         consumer
     }
 

@@ -4,7 +4,8 @@ use crate::{Load, Reader};
 use std::collections::VecDeque;
 use std::time::Duration;
 use vltava_client::{
-    Bytes, Client, Codec, Consumer, ConsumerOptions, Offset, PartitionIndex, ProducerOptions, ProducerRecord, Reset,
+    AutoOffsetReset, Bytes, Client, Codec, Consumer, ConsumerOptions, Offset, PartitionIndex, ProducerOptions,
+    ProducerRecord,
 };
 
 /// Deliveries that are waited for together.
@@ -44,9 +45,10 @@ pub fn produce(load: &Load) {
 impl Reader for Consumer {
     async fn open(load: &Load) -> Consumer {
         let client = Client::connect(&load.bootstrap).await.expect("a client");
-        let consumer = client.consumer(ConsumerOptions { reset: Reset::Earliest, ..Default::default() });
-        let spots = (0..load.partitions).map(|at| ((load.topic.as_str().into(), PartitionIndex(at)), Some(Offset(0))));
-        consumer.assign(spots).await.expect("assigned");
+        let consumer = client.consumer(ConsumerOptions { reset: AutoOffsetReset::Earliest, ..Default::default() });
+        let partitions =
+            (0..load.partitions).map(|at| ((load.topic.as_str().into(), PartitionIndex(at)), Some(Offset(0))));
+        consumer.assign(partitions).await.expect("assigned");
         consumer
     }
 

@@ -62,11 +62,11 @@ pub fn produce(load: &Load) {
 impl Reader for BaseConsumer {
     async fn open(load: &Load) -> BaseConsumer {
         let consumer: BaseConsumer = config(load.consumer_options()).create().expect("a consumer");
-        let mut spots = TopicPartitionList::new();
+        let mut partitions = TopicPartitionList::new();
         for partition in 0..load.partitions {
-            spots.add_partition_offset(&load.topic, partition, Offset::Offset(0)).expect("an offset");
+            partitions.add_partition_offset(&load.topic, partition, Offset::Offset(0)).expect("an offset");
         }
-        consumer.assign(&spots).expect("assigned");
+        consumer.assign(&partitions).expect("assigned");
         consumer
     }
 

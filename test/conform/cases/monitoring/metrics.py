@@ -18,9 +18,9 @@ for number in range(100):
     producer.send("orders", b"%d" % number, partition=0)
 producer.flush()
 consumer = KafkaConsumer(bootstrap_servers=bootstrap, group_id="billing", enable_auto_commit=False)
-spot = TopicPartition("orders", 0)
-consumer.assign([spot])
-consumer.seek(spot, 40)
+partition = TopicPartition("orders", 0)
+consumer.assign([partition])
+consumer.seek(partition, 40)
 next(iter(consumer))
 consumer.commit()
 

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::time::Duration;
 use vltava_client::{
-    AclFilter, Client, ConfigSource, ConsumedRecord, ConsumerOptions, NodeId, Resource, TopicPartition,
+    AclFilter, Client, ConfigResource, ConfigSource, ConsumedRecord, ConsumerOptions, NodeId, TopicPartition,
 };
 
 /// One line for each fact that the load does not change.
@@ -20,7 +20,7 @@ pub async fn take(client: &Client, has_all_features: bool) -> Outcome<Snapshot> 
     for topic in overview.topics.iter().filter(|topic| !topic.is_internal) {
         let name = topic.name.as_str();
         lines.insert(format!("topic {name}: {:?}, {} partitions", topic.id, topic.partitions.len()));
-        let configs = client.configs(Resource::Topic(name.into())).await?.into_iter();
+        let configs = client.configs(ConfigResource::Topic(name.into())).await?.into_iter();
         let overrides: Vec<_> = configs.filter(|config| config.source == ConfigSource::Topic).collect();
         let is_compacted =
             overrides.iter().any(|it| it.name == "cleanup.policy" && it.value.as_deref() == Some("compact"));
@@ -85,7 +85,7 @@ pub async fn check_followers(client: &Client, nodes: &[u16]) -> Outcome {
             let topic_partition: TopicPartition = (topic.into(), partition.index);
             for node in nodes.iter().map(|id| NodeId((*id).into())).filter(|node| partition.replicas.contains(node)) {
                 let replica =
-                    client.broker_sizes(node).await?.into_iter().find(|replica| replica.spot == topic_partition);
+                    client.broker_sizes(node).await?.into_iter().find(|replica| replica.partition == topic_partition);
                 let size = replica.map(|replica| replica.size_bytes);
                 let other = *sizes.entry(partition.index).or_insert(size);
                 ensure(

@@ -10,8 +10,8 @@ use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 use tokio::sync::oneshot;
 use vltava_client::{
-    Assignor, Client, ConsumerOptions, Error, GroupOptions, NewTopic, PartitionIndex, ProducerOptions, ProducerRecord,
-    Reset,
+    Assignor, AutoOffsetReset, Client, ConsumerOptions, Error, GroupOptions, NewTopic, PartitionIndex, ProducerOptions,
+    ProducerRecord,
 };
 
 const PARTITIONS: i32 = 12;
@@ -48,7 +48,8 @@ impl Group {
             assignors: vec![Assignor::CooperativeSticky],
             ..GroupOptions::default()
         };
-        let options = ConsumerOptions { group: Some(group), reset: Reset::Earliest, ..ConsumerOptions::default() };
+        let options =
+            ConsumerOptions { group: Some(group), reset: AutoOffsetReset::Earliest, ..ConsumerOptions::default() };
         let consumer = self.client.consumer(options);
         let (leave, mut leaving) = oneshot::channel();
         let (seen, name, topic) = (self.seen.clone(), member_name.to_owned(), self.name.clone());

@@ -7,7 +7,7 @@ use std::net::SocketAddr;
 use std::os::unix::fs::FileExt;
 use std::thread::sleep;
 use std::time::{Duration, Instant};
-use vltava_client::{Client, ErrorCode, NewTopic, ProducerOptions, ProducerRecord, Resource, Timestamp};
+use vltava_client::{Client, ConfigResource, ErrorCode, NewTopic, ProducerOptions, ProducerRecord, Timestamp};
 use vltava_process::{DEADLINE, REGISTRY_OFFSET, poll};
 
 const TOPIC: &str = "_schemas";
@@ -139,7 +139,7 @@ fn the_topic_gains_replicas_and_a_damaged_leader_is_repaired() {
     assert_eq!(cluster.register(0, "a", "boolean")["id"], 1);
     let leader_once_replicated = async |client: Client| {
         let partition = client.topic(TOPIC).await.ok()?.partitions.pop()?;
-        let configs = client.configs(Resource::Topic(TOPIC.into())).await.ok()?;
+        let configs = client.configs(ConfigResource::Topic(TOPIC.into())).await.ok()?;
         let has_quorum = configs.iter().any(|it| it.name == "min.insync.replicas" && it.value.as_deref() == Some("2"));
         partition.leader.filter(|_| has_quorum && partition.isr.len() == 3)
     };

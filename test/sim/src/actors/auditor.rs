@@ -4,7 +4,7 @@ use super::SharedOracle;
 use crate::actor::{Actor, ActorInput, ActorOutput};
 use crate::host::{Engine, Host};
 use crate::oracle::Oracle;
-use client::{Admin, Consumer, ConsumerEvent, ConsumerOptions, Options, Reset, Target, TopicPartition};
+use client::{Admin, AutoOffsetReset, Consumer, ConsumerEvent, ConsumerOptions, Options, Target, TopicPartition};
 use std::collections::{BTreeMap, BTreeSet};
 use types::{Instant, Now, Offset, PartitionIndex, Text};
 use wire::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
@@ -42,7 +42,11 @@ pub struct Auditor {
 impl Auditor {
     #[must_use]
     pub fn new(options: &Options, oracle: SharedOracle, topics: Vec<Text>) -> Auditor {
-        let reader = ConsumerOptions { cluster: options.clone(), reset: Reset::Earliest, ..ConsumerOptions::default() };
+        let reader = ConsumerOptions {
+            cluster: options.clone(),
+            reset: AutoOffsetReset::Earliest,
+            ..ConsumerOptions::default()
+        };
         Auditor {
             admin: Host::new(Admin::new(options.clone())),
             reader: Host::beside(Consumer::new(reader), 1),
@@ -154,7 +158,7 @@ impl Auditor {
             self.positions.insert(consumed.spot.clone(), consumed.position);
         }
         while let Some(event) = self.reader.engine.poll_event() {
-            if let ConsumerEvent::Stuck { spot: topic_partition, position, code } = event {
+            if let ConsumerEvent::Stuck { partition: topic_partition, position, code } = event {
                 panic!("{}-{} cannot be read at {position}: {code}", topic_partition.0, topic_partition.1);
             }
         }

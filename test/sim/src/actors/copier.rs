@@ -5,7 +5,7 @@ use super::transactor::{ProducerRecipe, Progress, Transactor};
 use crate::actor::{Actor, ActorInput, ActorOutput};
 use crate::host::{Engine, Host};
 use crate::ledger::SharedLedger;
-use client::{Consumed, Consumer, ConsumerEvent, Ending, GroupMetadata, OffsetAndMetadata, TopicPartition};
+use client::{Consumer, ConsumerEvent, Ending, GroupMetadata, OffsetAndMetadata, PartitionRecords, TopicPartition};
 use std::collections::BTreeMap;
 use types::{Instant, Now, Offset, Rng, Text};
 
@@ -52,7 +52,7 @@ impl Copier {
         }
     }
 
-    fn copy(&mut self, now: Now, polled: Vec<Consumed>) {
+    fn copy(&mut self, now: Now, polled: Vec<PartitionRecords>) {
         for consumed in polled {
             for record in consumed.records {
                 let number = number_of(record.value.as_ref());
@@ -128,12 +128,12 @@ impl Copier {
     fn events(&mut self, now: Now) {
         while let Some(event) = self.reader.engine.poll_event() {
             match event {
-                ConsumerEvent::Revoked { spots: topic_partitions }
-                | ConsumerEvent::Lost { spots: topic_partitions } => {
+                ConsumerEvent::Revoked { partitions: topic_partitions }
+                | ConsumerEvent::Lost { partitions: topic_partitions } => {
                     self.before.retain(|topic_partition, _| !topic_partitions.contains(topic_partition));
                     self.reader.engine.release(now);
                 }
-                ConsumerEvent::Stuck { spot: topic_partition, position, code } => super::retry_stuck(
+                ConsumerEvent::Stuck { partition: topic_partition, position, code } => super::retry_stuck(
                     &mut self.reader.engine,
                     now,
                     (topic_partition, position, code),

@@ -133,8 +133,8 @@ impl GroupMember {
                     let incarnation = if self.is_static { 0 } else { self.restarts };
                     oracle.assigned(&self.group, self.number + 1000 * incarnation, generation, &all);
                 }
-                ConsumerEvent::Revoked { spots: topic_partitions }
-                | ConsumerEvent::Lost { spots: topic_partitions } => {
+                ConsumerEvent::Revoked { partitions: topic_partitions }
+                | ConsumerEvent::Lost { partitions: topic_partitions } => {
                     self.positions.retain(|topic_partition, _| !topic_partitions.contains(topic_partition));
                     self.host.engine.release(now);
                 }
@@ -144,15 +144,15 @@ impl GroupMember {
                     Err(CommitError::Failed(Failure::NotSent) | CommitError::NoMember) => {}
                     Err(_) => oracle.committed(now.at, &self.group, &offsets, Fate::Open),
                 },
-                ConsumerEvent::Found { spot: topic_partition, committed, asked_at } => {
+                ConsumerEvent::Found { partition: topic_partition, committed, asked_at } => {
                     oracle.found(&self.group, &topic_partition, committed, asked_at);
                     self.positions.remove(&topic_partition);
                 }
-                ConsumerEvent::Stuck { spot: topic_partition, position, code } => {
+                ConsumerEvent::Stuck { partition: topic_partition, position, code } => {
                     super::retry_stuck(&mut self.host.engine, now, (topic_partition, position, code), oracle.has_damage)
                 }
-                ConsumerEvent::NoOffset { spot: topic_partition }
-                | ConsumerEvent::Truncated { spot: topic_partition, .. } => {
+                ConsumerEvent::NoOffset { partition: topic_partition }
+                | ConsumerEvent::Truncated { partition: topic_partition, .. } => {
                     panic!(
                         "{}-{} has no offset, although every consumer has a reset policy",
                         topic_partition.0, topic_partition.1

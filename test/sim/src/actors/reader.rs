@@ -80,7 +80,7 @@ impl Reader {
             ledger.last.1 = self.host.engine.positions();
         }
         while let Some(event) = self.host.engine.poll_event() {
-            if let ConsumerEvent::Stuck { spot: topic_partition, position, code } = event {
+            if let ConsumerEvent::Stuck { partition: topic_partition, position, code } = event {
                 super::retry_stuck(&mut self.host.engine, now, (topic_partition, position, code), ledger.has_damage);
             }
         }

@@ -5,7 +5,7 @@ use crate::actor::{Actor, ActorInput, ActorOutput};
 use crate::host::{Engine, Host};
 use crate::oracle::{Id, Sent};
 use bytes::{BufMut, Bytes, BytesMut};
-use client::{Acks, Event, NotTaken, Place, Producer, ProducerOptions, ProducerRecord, SendError};
+use client::{Acks, EnqueueError, Event, Producer, ProducerOptions, ProducerRecord, RecordLocation, SendError};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use types::{ErrorCode, Instant, Now, PartitionIndex, Rng, Text};
 
@@ -168,16 +168,16 @@ impl Sender {
         let mut blocked = BTreeSet::new();
         for (message, number, deadline) in std::mem::take(&mut self.waiting) {
             let taken = match blocked.contains(&message.topic) {
-                true => Err(NotTaken::Full),
+                true => Err(EnqueueError::Full),
                 false => self.host.engine.send(now, &message).map(|taken| taken.ticket.push(number)),
             };
             match taken {
                 Ok(()) => {}
-                Err(NotTaken::Refused(error)) => self.delivered(now, number, Err(error)),
-                Err(NotTaken::Full | NotTaken::Unknown(_)) if deadline <= now.at => {
+                Err(EnqueueError::Refused(error)) => self.delivered(now, number, Err(error)),
+                Err(EnqueueError::Full | EnqueueError::Unknown(_)) if deadline <= now.at => {
                     self.delivered(now, number, Err(SendError::TimedOut { was_sent: false }));
                 }
-                Err(NotTaken::Full | NotTaken::Unknown(_)) => {
+                Err(EnqueueError::Full | EnqueueError::Unknown(_)) => {
                     blocked.insert(message.topic.clone());
                     self.waiting.push_back((message, number, deadline));
                 }
@@ -195,7 +195,7 @@ impl Sender {
         }
     }
 
-    fn delivered(&mut self, now: Now, number: u64, result: Result<Place, SendError>) {
+    fn delivered(&mut self, now: Now, number: u64, result: Result<RecordLocation, SendError>) {
         let Open { id, topic, sent_at } = self.open.remove(&number).expect("each record is reported once");
         let mut oracle = self.oracle.borrow_mut();
         oracle.open.insert(self.number, self.open.len());

@@ -5,7 +5,7 @@ use crate::actor::ActorOutput;
 use crate::host::Host;
 use crate::ledger::SharedLedger;
 use bytes::Bytes;
-use client::{Ending, ErrorGroup, NotTaken, Producer, ProducerOptions, ProducerRecord, TransactionError};
+use client::{Ending, EnqueueError, ErrorGroup, Producer, ProducerOptions, ProducerRecord, TransactionError};
 use std::collections::VecDeque;
 use std::task::Poll;
 use types::{ErrorCode, Instant, Now, PartitionIndex, Rng, Text};
@@ -93,8 +93,8 @@ impl Transactor {
         while let Some((record, number)) = self.waiting.pop_front() {
             match self.host.engine.send(now, &record) {
                 Ok(taken) => taken.ticket.push(number),
-                Err(NotTaken::Full | NotTaken::Unknown(_)) => return self.waiting.push_front((record, number)),
-                Err(NotTaken::Refused(error)) => self.host.engine.fail_transaction(&error),
+                Err(EnqueueError::Full | EnqueueError::Unknown(_)) => return self.waiting.push_front((record, number)),
+                Err(EnqueueError::Refused(error)) => self.host.engine.fail_transaction(&error),
             }
         }
     }

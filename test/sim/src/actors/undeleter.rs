@@ -3,7 +3,7 @@
 use super::{NewTopic, SharedOracle, create};
 use crate::actor::{Actor, ActorInput, ActorOutput};
 use crate::host::{Engine, Host};
-use client::{Admin, Consumer, ConsumerEvent, ConsumerOptions, Options, Reset, Target};
+use client::{Admin, AutoOffsetReset, Consumer, ConsumerEvent, ConsumerOptions, Options, Target};
 use std::cell::RefCell;
 use std::collections::{BTreeMap, VecDeque};
 use std::rc::Rc;
@@ -28,7 +28,11 @@ pub struct Undeleter {
 impl Undeleter {
     #[must_use]
     pub fn new(options: Options, oracle: SharedOracle, topic: NewTopic, unread: Unread) -> Undeleter {
-        let reader = ConsumerOptions { cluster: options.clone(), reset: Reset::Earliest, ..ConsumerOptions::default() };
+        let reader = ConsumerOptions {
+            cluster: options.clone(),
+            reset: AutoOffsetReset::Earliest,
+            ..ConsumerOptions::default()
+        };
         let (admin, reader) = (Host::new(Admin::new(options)), Host::beside(Consumer::new(reader), 1));
         Undeleter { admin, reader, oracle, topic, unread, next_try: Some(Instant(0)) }
     }
@@ -60,9 +64,9 @@ impl Undeleter {
             }
         }
         while let Some(event) = self.reader.engine.poll_event() {
-            if let ConsumerEvent::Stuck { spot, position, code } = event {
+            if let ConsumerEvent::Stuck { partition, position, code } = event {
                 let has_damage = self.oracle.borrow().has_damage;
-                super::retry_stuck(&mut self.reader.engine, now, (spot, position, code), has_damage);
+                super::retry_stuck(&mut self.reader.engine, now, (partition, position, code), has_damage);
             }
         }
     }

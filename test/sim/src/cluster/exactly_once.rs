@@ -8,7 +8,7 @@ use crate::ledger::SharedLedger;
 use crate::mix::Part;
 use crate::oracle::{Counts, Nature};
 use crate::scenario::{Scenario, Sim};
-use client::{Assignor, ConsumerOptions, GroupOptions, Options, ProducerOptions, Reset};
+use client::{Assignor, AutoOffsetReset, ConsumerOptions, GroupOptions, Options, ProducerOptions};
 use std::collections::BTreeMap;
 use types::{PartitionIndex, Rng, Text};
 use wire::ApiKey;
@@ -73,7 +73,7 @@ fn reader(hosts: &[String], group: Option<&Text>) -> Recipe {
             cluster: client(rng, &hosts, false),
             group,
             read_committed: true,
-            reset: Reset::Earliest,
+            reset: AutoOffsetReset::Earliest,
             fetch_wait_ms: i32::try_from(poll_interval_ms(rng, 300)).expect("small"),
             partition_bytes_max: if rng.one_in(3) { 300 } else { 1 << 20 },
             poll_records_max: if rng.one_in(3) { 3 } else { 500 },

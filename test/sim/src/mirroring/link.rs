@@ -5,7 +5,7 @@ use super::observer::{Attempt, BROKER_TIMEOUT_MS, Observer, require};
 use super::site::Site;
 use super::{LINK, Path, Run};
 use client::TopicPartition;
-use client::admin::{DeleteTopic, DescribeQuorum, OffsetAt};
+use client::admin::{DeleteTopic, DescribeQuorum, OffsetSpec};
 use mirror::requests::{Action, Alter, Change, Query};
 use mirror::status::{FailoverPlan, LinkStatus};
 use mirror::{Source, Spec};
@@ -73,9 +73,9 @@ impl Link {
 
     /// Waits until the copy has what the source has now.
     pub async fn catch_up(&self, name: &TopicPartition) {
-        let end = self.run.until("read the source", async || self.source.offset(name, OffsetAt::Latest).await).await;
+        let end = self.run.until("read the source", async || self.source.offset(name, OffsetSpec::Latest).await).await;
         let attempt = async || {
-            let copied = self.destination.offset(name, OffsetAt::Latest).await?;
+            let copied = self.destination.offset(name, OffsetSpec::Latest).await?;
             require(copied >= end, format!("{name:?} is at {copied} of {end}"))
         };
         self.run.until("catch up", attempt).await;
@@ -86,7 +86,7 @@ impl Link {
         let attempt = async || {
             let query = Query::PlanFailover { link: LINK.to_owned(), topics: vec![name.0.to_string()] };
             let plan: FailoverPlan = self.destination.request(query.expecting()).await?;
-            let end = self.source.offset(name, OffsetAt::Latest).await?;
+            let end = self.source.offset(name, OffsetSpec::Latest).await?;
             let is_safe = plan.partitions.iter().any(|it| it.partition == name.1.0 && it.safe_offset == Some(end));
             require(is_safe, format!("{:?}", self.status().await?.supervisor))
         };

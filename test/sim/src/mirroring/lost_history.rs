@@ -6,7 +6,7 @@ use super::link::{Link, delete_topic};
 use super::observer::{BROKER_TIMEOUT_MS, require};
 use super::workload::{self, DELETE_RETENTION_MS, EXPIRING, FRAGILE, Guarantee, PURGED, TOPICS, Writer};
 use client::TopicPartition;
-use client::admin::{ElectLeaders, OffsetAt};
+use client::admin::{ElectLeaders, OffsetSpec};
 use mirror::requests::Action;
 use mirror::status::PartitionState;
 use mirror::{Patterns, Spec};
@@ -107,7 +107,7 @@ async fn replace_history(link: &Link, name: &TopicPartition, loss: Loss) {
     }
     if loss == Loss::UncleanElection {
         run.held_down.replace(vec![source.site.process(leader)]);
-        let elect = ElectLeaders { unclean: true, spots: Some(vec![name.clone()]), timeout_ms: BROKER_TIMEOUT_MS };
+        let elect = ElectLeaders { unclean: true, partitions: Some(vec![name.clone()]), timeout_ms: BROKER_TIMEOUT_MS };
         run.apply("elect uncleanly", source, elect, &|| source.route(name).is_ok_and(|it| it.leader == survivor)).await;
     } else {
         delete_topic(run, source, FRAGILE).await;
@@ -209,7 +209,7 @@ async fn await_stop(link: &Link, name: &TopicPartition, loss: Loss, end: i64) {
     let attempt = async || {
         link.run.runtime.sleep(500).await;
         let status = link.status().await?.partitions.into_iter().find(|it| name.0 == *it.topic && it.partition == 0);
-        let copied = link.destination.offset(name, OffsetAt::Latest).await?;
+        let copied = link.destination.offset(name, OffsetSpec::Latest).await?;
         assert_eq!(copied, end, "the end of the copy has moved after the source's {loss:?}");
         let problem =
             status.as_ref().filter(|it| it.state == PartitionState::Stopped).and_then(|it| it.problem.as_ref());

@@ -6,7 +6,7 @@ use super::observer::{Attempt, BROKER_TIMEOUT_MS, Observer, Positions};
 use super::workload::{EXPIRING, FRAGILE, GROUPS, INPUT, OUTPUT, PURGED, TOPICS, TRIMMED, result_label};
 use super::{Path, Run, Tasks};
 use client::TopicPartition;
-use client::admin::{ElectLeaders, OffsetAt, ProduceBatch};
+use client::admin::{ElectLeaders, OffsetSpec, ProduceBatch};
 use mirror::Phase;
 use mirror::status::PartitionState;
 use record::{Builder, Template};
@@ -35,7 +35,7 @@ pub fn start(link: &Link) -> Tasks {
 /// Deletes a prefix in the source that ends at any offset up to the end of a log, also within a batch or a transaction.
 pub async fn trim(run: &Run, source: &Observer, bound: &Observer) -> Attempt<()> {
     let name = run.runtime.pick(&source.site.partitions(TRIMMED));
-    let end = bound.offset(&name, OffsetAt::Latest).await?;
+    let end = bound.offset(&name, OffsetSpec::Latest).await?;
     let before = (end - run.runtime.below(8).cast_signed()).max(0);
     run.trimmed.borrow_mut().entry(name.clone()).and_modify(|it| *it = before.max(*it)).or_insert(before);
     source.delete_records(&name, before).await
@@ -107,7 +107,7 @@ async fn check_stops(link: &Link) -> Attempt<()> {
 
 async fn elect(run: &Run, observer: &Observer) -> Attempt<()> {
     if run.runtime.now().at < observer.site.faults_until.get() {
-        observer.request(ElectLeaders { unclean: false, spots: None, timeout_ms: BROKER_TIMEOUT_MS }).await?;
+        observer.request(ElectLeaders { unclean: false, partitions: None, timeout_ms: BROKER_TIMEOUT_MS }).await?;
     }
     Ok(())
 }
@@ -123,7 +123,7 @@ async fn probe(Link { run, destination, spec, .. }: &Link) -> Attempt<()> {
     let partition = run.runtime.pick(&partitions);
     if spec.is_reverse {
         // The topic was writable, and its leader may not know better until it has copied a record.
-        let end = destination.offset(&partition, OffsetAt::Latest).await?;
+        let end = destination.offset(&partition, OffsetSpec::Latest).await?;
         if !run
             .acknowledged
             .borrow()

@@ -4,7 +4,7 @@ use super::logs::{self, Entries, Log};
 use super::runtime::{Pool, Runtime};
 use super::site::Site;
 use client::admin::{
-    AdminRequest, AlterOffsets, CommittedOffsets, DeleteRecords, FindCoordinator, ListOffsets, OffsetAt,
+    AdminRequest, AlterOffsets, CommittedOffsets, DeleteRecords, FindCoordinator, ListOffsets, OffsetSpec,
 };
 use client::{Admin, Discovery, Options, Target, TopicPartition};
 use metadata::names::CONSUMER_OFFSETS;
@@ -74,8 +74,9 @@ impl Observer {
     }
 
     /// A new leader refuses `Latest` until its high watermark has caught up.
-    pub async fn offset(&self, name: &TopicPartition, at: OffsetAt) -> Attempt<i64> {
-        let list = ListOffsets { spots: vec![name.clone()], at, read_committed: false, timeout_ms: BROKER_TIMEOUT_MS };
+    pub async fn offset(&self, name: &TopicPartition, at: OffsetSpec) -> Attempt<i64> {
+        let list =
+            ListOffsets { partitions: vec![name.clone()], at, read_committed: false, timeout_ms: BROKER_TIMEOUT_MS };
         let (route, mut request) = (self.route(name)?, list.request());
         if let Request::ListOffsets(request) = &mut request {
             request.topics[0].partitions[0].current_leader_epoch = route.epoch.0;
@@ -87,8 +88,8 @@ impl Observer {
     /// Reads a whole partition from one leader, under both isolation levels.
     pub async fn log(&self, name: &TopicPartition) -> Attempt<Log> {
         let route = self.route(name)?;
-        self.offset(name, OffsetAt::Latest).await?;
-        let start = self.offset(name, OffsetAt::Earliest).await?;
+        self.offset(name, OffsetSpec::Latest).await?;
+        let start = self.offset(name, OffsetSpec::Earliest).await?;
         let (committed, stable) = self.read(name, start, true).await?;
         let (all, end) = self.read(name, start, false).await?;
         require(self.route(name)? == route, "the leader has changed")?;

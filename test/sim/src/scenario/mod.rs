@@ -15,7 +15,7 @@ use crate::node::Crash;
 use crate::oracle::{Counts, Nature, Oracle, Promise, Reading};
 use crate::world::World;
 use broker::Settings;
-use client::{Acks, Assignor, ConsumerOptions, GroupOptions, Options, ProducerOptions, Reset};
+use client::{Acks, Assignor, AutoOffsetReset, ConsumerOptions, GroupOptions, Options, ProducerOptions};
 use log::{ErrorKind, Fault, MemoryDisk, Operation};
 use record::Codec;
 use std::cell::RefCell;
@@ -673,7 +673,7 @@ fn consumer_options(
         cluster,
         group: Some(group),
         read_committed: rng.one_in(2),
-        reset: Reset::Earliest,
+        reset: AutoOffsetReset::Earliest,
         fetch_min_bytes: if rng.one_in(3) { 200 } else { 1 },
         fetch_wait_ms: i32::try_from(poll_interval_ms(rng, 300)).expect("small"),
         fetch_bytes_max: if rng.one_in(3) { 2000 } else { 1 << 20 },

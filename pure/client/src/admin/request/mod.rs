@@ -14,7 +14,7 @@ pub trait AdminRequest {
     type Answer;
     fn request(&self) -> Request;
     /// Reads the response to `request`.
-    fn read(&self, response: Response) -> Result<Self::Answer, Refused>;
+    fn read(&self, response: Response) -> Result<Self::Answer, ApiError>;
 }
 
 /// Implements `read` for a response that holds only an error: at the top level, or in the single entry of `$list`.
@@ -22,18 +22,18 @@ macro_rules! done {
     ($response:ident $(, $list:ident)?) => {
         type Answer = ();
 
-        fn read(&self, response: Response) -> Result<(), Refused> {
-            let Response::$response(response) = response else { return Err(Refused::foreign()) };
+        fn read(&self, response: Response) -> Result<(), ApiError> {
+            let Response::$response(response) = response else { return Err(ApiError::foreign()) };
             let known = &response;
-            $(let known = known.$list.first().ok_or_else(Refused::foreign)?;)?
-            Refused::check(known.error_code, known.error_message.as_ref())
+            $(let known = known.$list.first().ok_or_else(ApiError::foreign)?;)?
+            ApiError::check(known.error_code, known.error_message.as_ref())
         }
     };
 }
 pub(super) use done;
 
 /// A separate result for each requested partition.
-pub type PartitionResults<T> = Vec<(TopicPartition, Result<T, Refused>)>;
+pub type PartitionResults<T> = Vec<(TopicPartition, Result<T, ApiError>)>;
 
 /// Collects a value for each partition of a response. Takes the topic list and the names of the fields that hold a
 /// topic's name, its partitions and a partition's index.
@@ -80,32 +80,32 @@ pub(crate) fn topic_partitions<'a>(
 
 /// A Kafka error code with an optional message.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Refused {
+pub struct ApiError {
     /// The error code.
     pub code: ErrorCode,
     /// The error message, if there is one.
     pub message: Option<String>,
 }
 
-impl Refused {
+impl ApiError {
     /// The response does not match the request. `Admin` never returns one of another API.
     #[doc(hidden)]
     #[must_use]
-    pub fn foreign() -> Refused {
-        Refused {
+    pub fn foreign() -> ApiError {
+        ApiError {
             code: ErrorCode::UNKNOWN_SERVER_ERROR,
             message: Some("unexpected response from the broker".to_owned()),
         }
     }
 
     /// An empty message counts as none. It is the protocol's default, which brokers send with many denials.
-    pub(crate) fn new(code: ErrorCode, message: Option<&Text>) -> Refused {
-        Refused { code, message: message.filter(|message| !message.is_empty()).map(Text::to_string) }
+    pub(crate) fn new(code: ErrorCode, message: Option<&Text>) -> ApiError {
+        ApiError { code, message: message.filter(|message| !message.is_empty()).map(Text::to_string) }
     }
 
     #[doc(hidden)]
-    pub fn check(code: ErrorCode, message: Option<&Text>) -> Result<(), Refused> {
-        if code.is_ok() { Ok(()) } else { Err(Refused::new(code, message)) }
+    pub fn check(code: ErrorCode, message: Option<&Text>) -> Result<(), ApiError> {
+        if code.is_ok() { Ok(()) } else { Err(ApiError::new(code, message)) }
     }
 
     /// Returns whether the error is retriable, later or on another broker.
@@ -129,15 +129,9 @@ impl Refused {
                 | ErrorCode::NETWORK_EXCEPTION
         )
     }
-
-    #[deprecated(note = "renamed to `is_retriable`")]
-    #[must_use]
-    pub fn may_pass(&self) -> bool {
-        self.is_retriable()
-    }
 }
 
-impl std::fmt::Display for Refused {
+impl std::fmt::Display for ApiError {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match &self.message {
             Some(message) => write!(f, "{message} ({})", self.code),

@@ -1,6 +1,6 @@
 //! Requests that describe and alter client quotas.
 
-use super::{AdminRequest, Refused, done};
+use super::{AdminRequest, ApiError, done};
 use crate::admin::Admin;
 use std::collections::BTreeMap;
 use types::Text;
@@ -42,9 +42,9 @@ impl AdminRequest for DescribeQuotas {
         DescribeClientQuotasRequest::default().into()
     }
 
-    fn read(&self, response: Response) -> Result<Self::Answer, Refused> {
-        let Response::DescribeClientQuotas(response) = response else { return Err(Refused::foreign()) };
-        Refused::check(response.error_code, response.error_message.as_ref())?;
+    fn read(&self, response: Response) -> Result<Self::Answer, ApiError> {
+        let Response::DescribeClientQuotas(response) = response else { return Err(ApiError::foreign()) };
+        ApiError::check(response.error_code, response.error_message.as_ref())?;
         let mut quotas: Self::Answer = Vec::new();
         for entry in response.entries.into_iter().flatten() {
             let parts = entry.entity.iter();

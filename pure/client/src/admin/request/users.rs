@@ -1,6 +1,6 @@
 //! Requests that describe and alter SCRAM credentials. Passwords are salted and hashed here, and never sent.
 
-use super::{AdminRequest, Refused, done};
+use super::{AdminRequest, ApiError, done};
 use crate::admin::Admin;
 use sasl::SaslMechanism;
 use std::collections::BTreeMap;
@@ -60,12 +60,12 @@ impl AdminRequest for DescribeUsers {
         DescribeUserScramCredentialsRequest { users: None, ..Default::default() }.into()
     }
 
-    fn read(&self, response: Response) -> Result<Self::Answer, Refused> {
-        let Response::DescribeUserScramCredentials(response) = response else { return Err(Refused::foreign()) };
-        Refused::check(response.error_code, response.error_message.as_ref())?;
+    fn read(&self, response: Response) -> Result<Self::Answer, ApiError> {
+        let Response::DescribeUserScramCredentials(response) = response else { return Err(ApiError::foreign()) };
+        ApiError::check(response.error_code, response.error_message.as_ref())?;
         let mut users = Self::Answer::new();
         for result in response.results.iter().filter(|result| result.error_code != ErrorCode::RESOURCE_NOT_FOUND) {
-            Refused::check(result.error_code, result.error_message.as_ref())?;
+            ApiError::check(result.error_code, result.error_message.as_ref())?;
             let known = users.entry(result.user.detached()).or_default();
             for info in &result.credential_infos {
                 let mechanism = MECHANISMS.iter().find(|(number, _)| *number == info.mechanism);

@@ -60,7 +60,7 @@ impl Fetcher {
             ErrorCode::TOPIC_AUTHORIZATION_FAILED if position < Offset::ZERO => {
                 ConsumerEvent::TopicRefused { topic: partition.0.clone(), code }
             }
-            _ => ConsumerEvent::Stuck { spot: partition.clone(), position, code },
+            _ => ConsumerEvent::Stuck { partition: partition.clone(), position, code },
         });
     }
 }

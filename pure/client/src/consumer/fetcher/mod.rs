@@ -10,10 +10,10 @@ mod requests;
 mod responses;
 
 use super::buffer::{Buffer, ConsumedRecord, Ends, Position};
-use super::fetch_session::{FetchTarget, Session};
+use super::fetch_session::{FetchSession, FetchTarget};
 use super::notices::{Notices, Streak};
 use super::{ConsumerEvent, ConsumerOptions, TopicPartition, partitions_of};
-use crate::admin::OffsetAt;
+use crate::admin::OffsetSpec;
 use crate::cluster::Call;
 use std::collections::{BTreeMap, VecDeque};
 use types::{Instant, LeaderEpoch, NodeId, Offset, Text, Timestamp, TopicId};
@@ -23,7 +23,7 @@ const BUFFERS_MAX: usize = 64;
 
 /// `auto.offset.reset`: where to start if there is no committed offset or the position is out of range.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Reset {
+pub enum AutoOffsetReset {
     /// At the log start offset.
     Earliest,
     /// At the end of the log.
@@ -34,19 +34,19 @@ pub enum Reset {
     ByDuration(u64),
 }
 
-impl Reset {
-    fn place(self, wall: Timestamp) -> OffsetAt {
+impl AutoOffsetReset {
+    fn place(self, wall: Timestamp) -> OffsetSpec {
         match self {
-            Reset::Earliest => OffsetAt::Earliest,
-            Reset::Latest | Reset::None => OffsetAt::Latest,
-            Reset::ByDuration(ms) => OffsetAt::Time(Timestamp(wall.0.saturating_sub_unsigned(ms))),
+            AutoOffsetReset::Earliest => OffsetSpec::Earliest,
+            AutoOffsetReset::Latest | AutoOffsetReset::None => OffsetSpec::Latest,
+            AutoOffsetReset::ByDuration(ms) => OffsetSpec::Time(Timestamp(wall.0.saturating_sub_unsigned(ms))),
         }
     }
 }
 
 /// Consecutive records of one partition from a poll.
 #[derive(Clone, Debug)]
-pub struct Consumed {
+pub struct PartitionRecords {
     /// The topic and partition.
     pub spot: TopicPartition,
     /// The records in offset order. Empty if the position only moved past hidden or compacted records.
@@ -64,8 +64,8 @@ pub struct Consumed {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 enum State {
     /// The position must be looked up with this reset policy.
-    Unknown(Reset),
-    Resetting(Reset, Call),
+    Unknown(AutoOffsetReset),
+    Resetting(AutoOffsetReset, Call),
     #[default]
     At,
     /// The position is being validated against the leader's log (KIP-320).
@@ -116,7 +116,7 @@ impl PartitionState {
     }
 
     /// Gives up a position that is not in the log.
-    fn reset(&mut self, reset: Reset) {
+    fn reset(&mut self, reset: AutoOffsetReset) {
         self.reset_from = Some(self.position.offset);
         self.state = State::Unknown(reset);
     }
@@ -188,7 +188,7 @@ pub struct Fetcher {
     assignments: u64,
     options: ConsumerOptions,
     states: BTreeMap<TopicPartition, PartitionState>,
-    sessions: BTreeMap<NodeId, Session>,
+    sessions: BTreeMap<NodeId, FetchSession>,
     /// The last end that each session has reported for its partitions. It does not repeat an unchanged one.
     session_ends: BTreeMap<NodeId, BTreeMap<TopicPartition, Offset>>,
     fetches: BTreeMap<Call, InFlightFetch>,
@@ -239,7 +239,7 @@ impl Fetcher {
     }
 
     /// Moves the position. Returns false if the partition is not assigned.
-    pub fn seek(&mut self, partition: &TopicPartition, to: Result<Position, Reset>) -> bool {
+    pub fn seek(&mut self, partition: &TopicPartition, to: Result<Position, AutoOffsetReset>) -> bool {
         let Some(partition_state) = self.states.get_mut(partition) else { return false };
         let state = to.map_or_else(State::Unknown, |_| State::At);
         let PartitionState { is_paused, assignment, stored, position, .. } = *partition_state;
@@ -327,7 +327,7 @@ impl Fetcher {
     }
 
     /// Returns at most `room` records of one partition, and whether that has freed space for another fetch.
-    pub fn poll(&mut self, room: usize, events: &mut VecDeque<ConsumerEvent>) -> (Option<Consumed>, bool) {
+    pub fn poll(&mut self, room: usize, events: &mut VecDeque<ConsumerEvent>) -> (Option<PartitionRecords>, bool) {
         let mut has_room = false;
         let least_bytes = self.enough_bytes(usize::MAX);
         while let Some(partition) = self.turn.front() {
@@ -360,13 +360,13 @@ impl Fetcher {
                 Err(code) => {
                     self.turn.pop_front();
                     partition_state.suspend(self.now.max(self.checked_at));
-                    events.push_back(ConsumerEvent::Stuck { spot: partition, position, code });
+                    events.push_back(ConsumerEvent::Stuck { partition, position, code });
                     continue;
                 }
             }
             if position != before.offset {
                 let consumed =
-                    Consumed { spot: partition, records, position, high_watermark, log_start_offset, asked_at };
+                    PartitionRecords { spot: partition, records, position, high_watermark, log_start_offset, asked_at };
                 return (Some(consumed), has_room);
             }
         }

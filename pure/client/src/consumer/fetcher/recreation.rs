@@ -1,6 +1,6 @@
 //! Notices that a topic was deleted and created again, which makes the positions in it meaningless.
 
-use super::{Fetcher, Reset, State};
+use super::{AutoOffsetReset, Fetcher, State};
 use crate::consumer::{ConsumerEvent, ConsumerNotice, Context};
 use types::Offset;
 
@@ -22,13 +22,13 @@ impl Fetcher {
             }
             partition_state.queue.clear();
             (partition_state.end, partition_state.preferred, partition_state.error) = (None, None, None);
-            if self.options.reset == Reset::None {
+            if self.options.reset == AutoOffsetReset::None {
                 let position = std::mem::replace(&mut partition_state.position, super::NO_POSITION).offset;
                 let diverged_at = Some(Offset::ZERO);
                 partition_state
-                    .stop(context, ConsumerEvent::Truncated { spot: partition.clone(), position, diverged_at });
+                    .stop(context, ConsumerEvent::Truncated { partition: partition.clone(), position, diverged_at });
             } else {
-                partition_state.state = State::Unknown(Reset::Earliest);
+                partition_state.state = State::Unknown(AutoOffsetReset::Earliest);
                 self.notices.push(ConsumerNotice::Recreated { partition: partition.clone() });
             }
         }

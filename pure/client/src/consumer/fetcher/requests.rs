@@ -1,9 +1,9 @@
 //! Schedules and builds Fetch, ListOffsets and OffsetForLeaderEpoch requests.
 
-use super::{Fetcher, InFlightFetch, PartitionState, Reset, State};
+use super::{AutoOffsetReset, Fetcher, InFlightFetch, PartitionState, State};
 use crate::admin::{AdminRequest, ListOffsets, by_topic};
 use crate::cluster::{Cluster, Failure, Target};
-use crate::consumer::fetch_session::{FetchTarget, Session};
+use crate::consumer::fetch_session::{FetchSession, FetchTarget};
 use crate::consumer::{ConsumerEvent, Context, TopicPartition};
 use crate::protocol::last_with_names;
 use std::collections::{BTreeMap, BTreeSet};
@@ -22,7 +22,7 @@ const RESPONSE_MS: u64 = 1000;
 /// A position lookup: by reset policy, or a validation against the leader's log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Lookup {
-    List(Reset),
+    List(AutoOffsetReset),
     Validate,
 }
 
@@ -70,15 +70,16 @@ impl Fetcher {
             let is_new_leader = leader_epoch != partition_state.validated && leader_epoch != LeaderEpoch::NONE;
             match partition_state.state {
                 _ if now < partition_state.not_before => {}
-                State::Unknown(Reset::None) => {
-                    partition_state.stop(context, ConsumerEvent::NoOffset { spot: partition.clone() });
+                State::Unknown(AutoOffsetReset::None) => {
+                    partition_state.stop(context, ConsumerEvent::NoOffset { partition: partition.clone() });
                 }
                 State::Unknown(reset) => {
                     lookups.entry((leader, Lookup::List(reset))).or_default().push(partition.clone())
                 }
                 State::At if partition_state.position.offset < Offset::ZERO => {
                     let (position, code) = (partition_state.position.offset, ErrorCode::OFFSET_OUT_OF_RANGE);
-                    partition_state.stop(context, ConsumerEvent::Stuck { spot: partition.clone(), position, code });
+                    partition_state
+                        .stop(context, ConsumerEvent::Stuck { partition: partition.clone(), position, code });
                 }
                 State::At if is_new_leader && next.epoch != LeaderEpoch::NONE => {
                     lookups.entry((leader, Lookup::Validate)).or_default().push(partition.clone());
@@ -143,7 +144,7 @@ impl Fetcher {
             Lookup::List(reset) => {
                 let timeout_ms = i32::try_from(context.cluster.options.request_timeout_ms).unwrap_or(i32::MAX);
                 let (at, read_committed) = (reset.place(context.now.wall), self.options.read_committed);
-                ListOffsets { spots: partitions.clone(), at, read_committed, timeout_ms }.request()
+                ListOffsets { partitions: partitions.clone(), at, read_committed, timeout_ms }.request()
             }
             Lookup::Validate => self.validate(context.cluster, &partitions).into(),
         };
@@ -187,7 +188,7 @@ impl Fetcher {
         let in_flight = InFlightFetch { node, at: now, offsets: wanted.clone() };
         self.size_fetch(&in_flight);
         let enabled = self.options.sessions;
-        let session = self.sessions.entry(node).or_insert_with(|| Session::new(enabled));
+        let session = self.sessions.entry(node).or_insert_with(|| FetchSession::new(enabled));
         let (changed, removed) = session.difference(wanted);
         let ends = self.session_ends.entry(node).or_default();
         if session.epoch <= 0 {

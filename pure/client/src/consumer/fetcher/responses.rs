@@ -1,6 +1,6 @@
 //! Handles fetch and offset responses: buffers records, resets positions and detects log truncation.
 
-use super::{Fetcher, InFlightFetch, Mode, Reset, State};
+use super::{AutoOffsetReset, Fetcher, InFlightFetch, Mode, State};
 use crate::admin::to_topic_partition;
 use crate::cluster::{Call, Failure, Outcome};
 use crate::consumer::buffer::{Buffer, Ends, Position};
@@ -117,9 +117,9 @@ impl Fetcher {
                         self.notices.push(ConsumerNotice::OffsetReset { partition: topic_partition.clone(), from, to });
                     }
                     partition_state.mark_validated();
-                } else if matches!(reset, Reset::ByDuration(_)) {
+                } else if matches!(reset, AutoOffsetReset::ByDuration(_)) {
                     // No record is that recent.
-                    partition_state.state = State::Unknown(Reset::Latest);
+                    partition_state.state = State::Unknown(AutoOffsetReset::Latest);
                 }
             }
         }
@@ -161,10 +161,10 @@ impl Fetcher {
     fn truncated(&mut self, context: &mut Context, partition: TopicPartition, end: Option<Position>) {
         let Some(partition_state) = self.states.get_mut(&partition) else { return };
         match (self.options.reset, end) {
-            (Reset::None, _) => {
+            (AutoOffsetReset::None, _) => {
                 let position = partition_state.position.offset;
                 let diverged_at = end.map(|end| end.offset);
-                partition_state.stop(context, ConsumerEvent::Truncated { spot: partition, position, diverged_at });
+                partition_state.stop(context, ConsumerEvent::Truncated { partition, position, diverged_at });
             }
             (_, Some(end)) => {
                 let (from, to) = (partition_state.position.offset, end.offset);
@@ -258,14 +258,16 @@ impl Fetcher {
             ErrorCode::OFFSET_OUT_OF_RANGE | ErrorCode::CORRUPT_MESSAGE if !partition_state.queue.is_empty() => {
                 self.fail(context, partition)
             }
-            ErrorCode::OFFSET_OUT_OF_RANGE if reset != Reset::None => partition_state.reset(reset),
+            ErrorCode::OFFSET_OUT_OF_RANGE if reset != AutoOffsetReset::None => partition_state.reset(reset),
             code @ (ErrorCode::TOPIC_AUTHORIZATION_FAILED | ErrorCode::CORRUPT_MESSAGE) => {
                 partition_state.not_before = context.now.at.plus_ms(context.cluster.options.retry_backoff_ms.1.max(1));
                 self.report(context, partition, code);
             }
             code @ ErrorCode::OFFSET_OUT_OF_RANGE => {
-                partition_state
-                    .stop(context, ConsumerEvent::Stuck { spot: partition.clone(), position: target.offset, code });
+                partition_state.stop(
+                    context,
+                    ConsumerEvent::Stuck { partition: partition.clone(), position: target.offset, code },
+                );
             }
             code => {
                 self.on_error(context, partition, code);

@@ -2,7 +2,7 @@
 
 use super::responses::cause_of;
 use super::{Group, Phase};
-use crate::admin::Refused;
+use crate::admin::ApiError;
 use crate::cluster::{Failure, Outcome, Target};
 use crate::consumer::buffer::Position;
 use crate::consumer::fetcher::{Fetcher, Mode};
@@ -124,7 +124,7 @@ impl Group {
                 continue;
             }
             let committed = position.map(|position| position.offset);
-            context.events.push_back(ConsumerEvent::Found { spot: partition.clone(), committed, asked_at });
+            context.events.push_back(ConsumerEvent::Found { partition: partition.clone(), committed, asked_at });
             if let Some(Position { epoch, .. }) = position {
                 context.cluster.saw_epoch(&partition, epoch);
             }
@@ -145,7 +145,7 @@ impl Group {
             commit.number.is_none() && (self.closing || matches!(self.phase, Phase::Committing | Phase::Revoking));
         let is_retriable = match result {
             Err(CommitError::Refused(ErrorCode::REQUEST_TIMED_OUT)) => true,
-            Err(CommitError::Refused(code)) => Refused { code, message: None }.is_retriable(),
+            Err(CommitError::Refused(code)) => ApiError { code, message: None }.is_retriable(),
             Err(CommitError::Failed(failure)) => !matches!(failure, Failure::Unsupported | Failure::Denied),
             Err(CommitError::NoMember) | Ok(()) => false,
         };

@@ -336,7 +336,7 @@ impl Group {
     /// Asks the application to release these partitions.
     fn revoke(&mut self, context: &mut Context, partitions: BTreeSet<TopicPartition>) {
         self.phase = Phase::Revoking;
-        context.events.push_back(ConsumerEvent::Revoked { spots: partitions.iter().cloned().collect() });
+        context.events.push_back(ConsumerEvent::Revoked { partitions: partitions.iter().cloned().collect() });
         self.revoking = partitions;
     }
 
@@ -371,7 +371,7 @@ impl Group {
         // Lost partitions need no revocation.
         context.events.retain(|event| !matches!(event, ConsumerEvent::Revoked { .. }));
         if !partitions.is_empty() {
-            context.events.push_back(ConsumerEvent::Lost { spots: partitions });
+            context.events.push_back(ConsumerEvent::Lost { partitions });
         }
         self.heartbeats.forget();
         self.heartbeat = None;
@@ -400,7 +400,7 @@ impl Group {
             let partitions = std::mem::take(&mut self.owned);
             self.unassign(&partitions, fetcher);
             if !partitions.is_empty() {
-                context.events.push_back(ConsumerEvent::Revoked { spots: partitions.into_iter().collect() });
+                context.events.push_back(ConsumerEvent::Revoked { partitions: partitions.into_iter().collect() });
             }
             if !self.commits.is_empty() {
                 return;

@@ -1,7 +1,7 @@
 //! Dispatches the group coordinator's responses and handles the errors that affect membership.
 
 use super::{Group, Phase};
-use crate::admin::{Refused, coordinator};
+use crate::admin::{ApiError, coordinator};
 use crate::cluster::{Call, Failure, Outcome};
 use crate::consumer::fetcher::Fetcher;
 use crate::consumer::{CommitError, ConsumerEvent, ConsumerNotice, Context, offsets};
@@ -86,7 +86,7 @@ impl Group {
                     self.failed = 0;
                     return;
                 }
-                Err(Refused { code, message }) if !is_transient(code) => {
+                Err(ApiError { code, message }) if !is_transient(code) => {
                     for (commit, _) in self.held.drain(..) {
                         commit.done(context.events, Err(CommitError::Refused(code)));
                     }

@@ -1,6 +1,6 @@
 //! The results and errors that the share consumer engine reports.
 
-use crate::admin::Refused;
+use crate::admin::ApiError;
 use crate::cluster::Failure;
 use crate::consumer::TopicPartition;
 use std::collections::BTreeMap;
@@ -9,7 +9,7 @@ use types::{ErrorCode, Offset, Text};
 /// Why the broker did not confirm an acknowledgement.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum AcknowledgeError {
-    Rejected(Refused),
+    Rejected(ApiError),
     /// The request had no response, and may have taken effect.
     Failed(Failure),
     /// The share session that acquired the records has ended, which released them.
@@ -51,9 +51,9 @@ pub enum ShareEvent {
     /// The member left its group, because it was not polled for `max.poll.interval.ms`.
     PollOverdue { interval_ms: u64 },
     /// The coordinator rejected the member. The next poll tries to join again.
-    JoinFailed(Refused),
+    JoinFailed(ApiError),
     /// A broker rejected a fetch with an error that retrying is unlikely to fix.
-    FetchFailed(Refused),
+    FetchFailed(ApiError),
     /// A subscribed topic is invalid, or the client is not authorized to read it.
     TopicFailed { topic: Text, code: ErrorCode },
     /// A subscribed topic does not exist yet.

@@ -3,7 +3,7 @@
 //! Assignments take effect at once. Nothing is revoked, because records are locked individually.
 
 use super::{PartitionId, ShareEvent};
-use crate::admin::{AdminRequest, FindCoordinator, Refused, coordinator};
+use crate::admin::{AdminRequest, ApiError, FindCoordinator, coordinator};
 use crate::cluster::{Call, Cluster, Failure, Outcome, Target};
 use std::collections::BTreeSet;
 use types::{ErrorCode, Instant, NodeId, PartitionIndex, Text, Uuid};
@@ -174,8 +174,8 @@ impl Membership {
             let heartbeat = self.heartbeat.take_if(|heartbeat| heartbeat.call == call)?;
             match result {
                 Ok(Response::ShareGroupHeartbeat(response)) => self.on_heartbeat(now, heartbeat, response),
-                Err(Failure::Unsupported) => Err(Refused::new(ErrorCode::UNSUPPORTED_VERSION, None)),
-                Ok(_) | Err(_) => Err(Refused::new(ErrorCode::COORDINATOR_NOT_AVAILABLE, None)),
+                Err(Failure::Unsupported) => Err(ApiError::new(ErrorCode::UNSUPPORTED_VERSION, None)),
+                Ok(_) | Err(_) => Err(ApiError::new(ErrorCode::COORDINATOR_NOT_AVAILABLE, None)),
             }
         };
         let error = outcome.err()?;
@@ -185,8 +185,8 @@ impl Membership {
         self.on_error(error).map(ShareEvent::JoinFailed)
     }
 
-    fn on_coordinator(&mut self, now: Instant, cluster: &mut Cluster, result: &Outcome) -> Result<(), Refused> {
-        let unavailable = || Refused::new(ErrorCode::COORDINATOR_NOT_AVAILABLE, None);
+    fn on_coordinator(&mut self, now: Instant, cluster: &mut Cluster, result: &Outcome) -> Result<(), ApiError> {
+        let unavailable = || ApiError::new(ErrorCode::COORDINATOR_NOT_AVAILABLE, None);
         let Ok(Response::FindCoordinator(response)) = result else { return Err(unavailable()) };
         let node = coordinator(response)?;
         if !cluster.has_broker(node) {
@@ -202,9 +202,9 @@ impl Membership {
         now: Instant,
         heartbeat: Heartbeat,
         response: &ShareGroupHeartbeatResponse,
-    ) -> Result<(), Refused> {
+    ) -> Result<(), ApiError> {
         if !response.error_code.is_ok() {
-            return Err(Refused::new(response.error_code, response.error_message.as_ref()));
+            return Err(ApiError::new(response.error_code, response.error_message.as_ref()));
         }
         self.failures = 0;
         if heartbeat.epoch == LEAVE_EPOCH {
@@ -225,7 +225,7 @@ impl Membership {
     }
 
     /// Prepares a retry, or returns the error if retrying is unlikely to help.
-    fn on_error(&mut self, mut error: Refused) -> Option<Refused> {
+    fn on_error(&mut self, mut error: ApiError) -> Option<ApiError> {
         let was_active = self.is_active();
         match error.code {
             ErrorCode::NOT_COORDINATOR | ErrorCode::COORDINATOR_NOT_AVAILABLE => self.coordinator = None,

@@ -4,7 +4,7 @@ use super::acknowledgements::Submission;
 use super::acquisition::{Acquisition, Skipped};
 use super::session::{CLOSE_EPOCH, InFlight, OPEN_EPOCH};
 use super::{AcknowledgeError, AcquireMode, PartitionId, ShareConsumer, ShareEvent, Source};
-use crate::admin::Refused;
+use crate::admin::ApiError;
 use crate::cluster::{Call, Failure, Outcome, Target};
 use crate::consumer::TopicPartition;
 use std::collections::BTreeMap;
@@ -20,7 +20,7 @@ pub struct Backoff {
 }
 
 /// The result of the acknowledgements in a request, by partition.
-type Results = BTreeMap<PartitionId, Refused>;
+type Results = BTreeMap<PartitionId, ApiError>;
 
 impl ShareConsumer {
     pub(super) fn on_session_response(&mut self, now: Instant, call: Call, result: &Outcome) {
@@ -39,10 +39,10 @@ impl ShareConsumer {
                 return self.on_results(now, node, request, &results);
             }
             Ok(Response::ShareFetch(response)) => {
-                Ok(Refused::new(response.error_code, response.error_message.as_ref()))
+                Ok(ApiError::new(response.error_code, response.error_message.as_ref()))
             }
             Ok(Response::ShareAcknowledge(response)) => {
-                Ok(Refused::new(response.error_code, response.error_message.as_ref()))
+                Ok(ApiError::new(response.error_code, response.error_message.as_ref()))
             }
             // The request was not sent, so the session is intact.
             Err(Failure::Unsupported) if epoch != OPEN_EPOCH => {
@@ -58,14 +58,14 @@ impl ShareConsumer {
         self.on_session_error(now, (node, epoch), request, error);
     }
 
-    fn unsupported(&self) -> Refused {
+    fn unsupported(&self) -> ApiError {
         let message = match self.options.acquire_mode {
             AcquireMode::BatchOptimized => "the broker does not support ShareFetch",
             AcquireMode::RecordLimit => {
                 "the broker does not support share.acquire.mode=record_limit: set share.acquire.mode=batch_optimized"
             }
         };
-        Refused { code: ErrorCode::UNSUPPORTED_VERSION, message: Some(message.to_owned()) }
+        ApiError { code: ErrorCode::UNSUPPORTED_VERSION, message: Some(message.to_owned()) }
     }
 
     fn on_session_error(
@@ -73,14 +73,14 @@ impl ShareConsumer {
         now: Instant,
         (node, epoch): (NodeId, i32),
         request: InFlight,
-        error: Result<Refused, Failure>,
+        error: Result<ApiError, Failure>,
     ) {
         // The broker may still have the session. Disconnecting makes it release the records now.
         if epoch != OPEN_EPOCH && error.as_ref().is_ok_and(|error| error.code != ErrorCode::SHARE_SESSION_NOT_FOUND) {
             self.cluster.disconnect(Target::Node(node));
         }
         let error = match error {
-            Ok(Refused {
+            Ok(ApiError {
                 code: ErrorCode::SHARE_SESSION_NOT_FOUND | ErrorCode::INVALID_SHARE_SESSION_EPOCH, ..
             }) => AcknowledgeError::SessionLost,
             Ok(error) => {
@@ -126,7 +126,7 @@ impl ShareConsumer {
                 let Some(partition) = session.partitions.get(&id).cloned() else { continue };
                 let source = Source { node, session: session.id, partition: id };
                 let code = ErrorCode(data.acknowledge_error_code);
-                results.insert(id, Refused::new(code, data.acknowledge_error_message.as_ref()));
+                results.insert(id, ApiError::new(code, data.acknowledge_error_message.as_ref()));
                 if data.error_code.is_ok() {
                     self.on_records(now, source, partition, data);
                 } else {
@@ -160,7 +160,7 @@ impl ShareConsumer {
 
     fn on_partition_error(&mut self, now: Instant, id: PartitionId, partition: &TopicPartition, data: &PartitionData) {
         self.back_off(now, id);
-        let error = Refused::new(data.error_code, data.error_message.as_ref());
+        let error = ApiError::new(data.error_code, data.error_message.as_ref());
         match error.code {
             code if is_leader_error(code) => {
                 self.cluster.saw_epoch(partition, LeaderEpoch(data.current_leader.leader_epoch));
@@ -175,7 +175,7 @@ impl ShareConsumer {
             _ => {
                 let reason = error.message.map(|message| format!(": {message}")).unwrap_or_default();
                 let message = Some(format!("{}-{}{reason}", partition.0, partition.1));
-                self.events.push_back(ShareEvent::FetchFailed(Refused { message, ..error }));
+                self.events.push_back(ShareEvent::FetchFailed(ApiError { message, ..error }));
             }
         }
     }
@@ -191,7 +191,7 @@ impl ShareConsumer {
         let results = response.responses.iter().flat_map(|topic| {
             topic.partitions.iter().map(|data| {
                 let id = (topic.topic_id, PartitionIndex(data.partition_index));
-                (id, Refused::new(data.error_code, data.error_message.as_ref()))
+                (id, ApiError::new(data.error_code, data.error_message.as_ref()))
             })
         });
         results.collect()
@@ -206,7 +206,7 @@ impl ShareConsumer {
     fn on_results(&mut self, now: Instant, node: NodeId, request: InFlight, results: &Results) {
         let mut retries: Vec<Submission> = Vec::new();
         for submission in request.submissions {
-            let missing = || Refused {
+            let missing = || ApiError {
                 code: ErrorCode::UNKNOWN_SERVER_ERROR,
                 message: Some("the response has no result for the partition".to_owned()),
             };

@@ -93,7 +93,8 @@ fn the_lag_is_known_at_an_end_that_the_session_does_not_repeat() {
         fake.engine.assign(fake.now(), [(partition_a0(), Some(Offset(from)))]);
         assert_eq!(lag(&mut fake), Some(0));
     }
-    for (to, expected) in [(Ok(Offset(5).into()), Some(0)), (Err(Reset::Latest), Some(0)), (Ok(Offset(2).into()), None)]
+    for (to, expected) in
+        [(Ok(Offset(5).into()), Some(0)), (Err(AutoOffsetReset::Latest), Some(0)), (Ok(Offset(2).into()), None)]
     {
         fake.engine.seek(fake.now(), &partition_a0(), to);
         assert_eq!(lag(&mut fake), expected);
@@ -110,7 +111,7 @@ fn offsets_stored_during_a_revocation_are_committed_at_the_release() {
         assert_eq!(fake.consume(1000).len(), 5);
         (fake.heartbeat, fake.assigns) = (heartbeat, false);
         fake.consume(4000);
-        assert!(fake.events().contains(&ConsumerEvent::Revoked { spots: vec![partition_a0()] }));
+        assert!(fake.events().contains(&ConsumerEvent::Revoked { partitions: vec![partition_a0()] }));
         fake.engine.store_offset(&partition_a0(), Offset(4));
         fake.engine.release(fake.now());
         fake.assigns = true;

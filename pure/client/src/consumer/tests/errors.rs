@@ -115,7 +115,7 @@ fn a_lasting_error_repeats_while_the_application_polls_and_ends_with_its_cause()
 #[test]
 fn a_partition_without_a_valid_offset_is_reported_until_it_is_paused() {
     for from in [None, Some(Offset(-2)), Some(Offset(9))] {
-        let mut fake = Fake::new(ConsumerOptions { reset: Reset::None, ..Default::default() });
+        let mut fake = Fake::new(ConsumerOptions { reset: AutoOffsetReset::None, ..Default::default() });
         fake.engine.assign(fake.now(), [(partition_a0(), from)]);
         assert_eq!(run(&mut fake, 25_000), 3);
         assert!(fake.engine.processed().values().all(|offset| *offset >= Offset::ZERO));

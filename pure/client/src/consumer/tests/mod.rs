@@ -605,7 +605,7 @@ fn partition_a0() -> TopicPartition {
 
 fn member(assignor: Assignor) -> ConsumerOptions {
     let group = GroupOptions { id: "g".into(), assignors: vec![assignor], ..GroupOptions::default() };
-    ConsumerOptions { group: Some(group), reset: Reset::Earliest, ..ConsumerOptions::default() }
+    ConsumerOptions { group: Some(group), reset: AutoOffsetReset::Earliest, ..ConsumerOptions::default() }
 }
 
 #[test]
@@ -702,10 +702,10 @@ fn pausing_keeps_records_and_seeking_drops_them() {
     // The fetch in flight is for the old position.
     fake.pass(600);
     assert_eq!(fake.poll(), [1, 2]);
-    assert!(fake.engine.seek(fake.now(), &partition_a0(), Err(Reset::Latest)));
+    assert!(fake.engine.seek(fake.now(), &partition_a0(), Err(AutoOffsetReset::Latest)));
     fake.pass(600);
     assert_eq!(fake.engine.position(&partition_a0()), Some(Offset(5)));
-    assert!(!fake.engine.seek(fake.now(), &("b".into(), PartitionIndex(0)), Err(Reset::Latest)));
+    assert!(!fake.engine.seek(fake.now(), &("b".into(), PartitionIndex(0)), Err(AutoOffsetReset::Latest)));
 }
 
 #[test]
@@ -717,11 +717,11 @@ fn reset_policies_determine_the_start_offset() {
         fake.pass(50);
         (fake.engine.position(&partition_a0()).map(|at| at.0), fake.events(), fake.requests())
     };
-    assert_eq!(begin(Reset::Earliest).0, Some(3));
-    assert_eq!(begin(Reset::Latest).0, Some(5));
-    assert_eq!(begin(Reset::None).1, [ConsumerEvent::NoOffset { spot: partition_a0() }]);
+    assert_eq!(begin(AutoOffsetReset::Earliest).0, Some(3));
+    assert_eq!(begin(AutoOffsetReset::Latest).0, Some(5));
+    assert_eq!(begin(AutoOffsetReset::None).1, [ConsumerEvent::NoOffset { partition: partition_a0() }]);
     // No record is from the last minute.
-    let (position, _, requests) = begin(Reset::ByDuration(60_000));
+    let (position, _, requests) = begin(AutoOffsetReset::ByDuration(60_000));
     assert_eq!(position, Some(5));
     assert!(requests.starts_with("ListOffsets for 940000 ListOffsets for -1"), "{requests}");
 }
@@ -742,19 +742,19 @@ fn the_position_is_validated_after_a_leader_change() {
         assert!(is_validated, "the request goes to the leader");
         (fake.poll(), fake.events())
     };
-    assert_eq!(read_on(Reset::Latest, 6), (vec![5, 6], vec![]));
+    assert_eq!(read_on(AutoOffsetReset::Latest, 6), (vec![5, 6], vec![]));
     // The records consumed from offset 3 on were never committed.
-    assert_eq!(read_on(Reset::Latest, 3), (vec![3], vec![]));
+    assert_eq!(read_on(AutoOffsetReset::Latest, 3), (vec![3], vec![]));
     let (partition, position, diverged_at) = (partition_a0(), Offset(5), Some(Offset(3)));
     assert_eq!(
-        read_on(Reset::None, 3),
-        (vec![], vec![ConsumerEvent::Truncated { spot: partition, position, diverged_at }])
+        read_on(AutoOffsetReset::None, 3),
+        (vec![], vec![ConsumerEvent::Truncated { partition, position, diverged_at }])
     );
 }
 
 #[test]
 fn moving_the_position_marks_no_record_as_processed() {
-    let mut fake = Fake::new(ConsumerOptions { reset: Reset::Earliest, ..Default::default() });
+    let mut fake = Fake::new(ConsumerOptions { reset: AutoOffsetReset::Earliest, ..Default::default() });
     let poll = |fake: &mut Fake| {
         fake.pass(1000);
         (fake.poll(), fake.engine.processed()[&partition_a0()].0)
@@ -792,7 +792,7 @@ fn a_rebalance_waits_for_the_next_poll_and_for_the_release() {
         let requests = fake.group_requests();
         if is_eager {
             assert_eq!(requests, "OffsetCommit of 5");
-            assert!(fake.events().contains(&ConsumerEvent::Revoked { spots: vec![partition_a0()] }));
+            assert!(fake.events().contains(&ConsumerEvent::Revoked { partitions: vec![partition_a0()] }));
             fake.engine.release(fake.now());
             fake.pass(1000);
             assert!(fake.group_requests().starts_with("JoinGroup SyncGroup OffsetFetch"));
@@ -843,7 +843,7 @@ fn a_member_that_exceeds_the_poll_interval_leaves_and_rejoins() {
     fake.pass(2000);
     assert!(fake.group_requests().contains("LeaveGroup"));
     let overdue = ConsumerEvent::PollOverdue { interval_ms: 300_000 };
-    let lost = ConsumerEvent::Lost { spots: vec![partition_a0()] };
+    let lost = ConsumerEvent::Lost { partitions: vec![partition_a0()] };
     assert_eq!(fake.events().into_iter().filter(|event| *event == overdue || *event == lost).count(), 2);
     fake.engine.commit(fake.now(), BTreeMap::from([(partition_a0(), Offset(5))]));
     let refused = fake.events();
@@ -928,11 +928,14 @@ fn the_consumer_protocol_reports_a_revocation_only_after_the_release() {
     assert_eq!(fake.group_requests(), "ConsumerGroupHeartbeat 7 owns as before");
     fake.assigns = false;
     fake.pass(3000);
-    assert!(!fake.events().contains(&ConsumerEvent::Revoked { spots: vec![partition_a0()] }), "no poll is in progress");
+    assert!(
+        !fake.events().contains(&ConsumerEvent::Revoked { partitions: vec![partition_a0()] }),
+        "no poll is in progress"
+    );
     fake.seen.clear();
     assert_eq!(fake.poll(), []);
     fake.pass(3000);
-    assert!(fake.events().contains(&ConsumerEvent::Revoked { spots: vec![partition_a0()] }));
+    assert!(fake.events().contains(&ConsumerEvent::Revoked { partitions: vec![partition_a0()] }));
     let requests = fake.group_requests();
     assert!(requests.starts_with("OffsetCommit of 5") && !requests.contains("owns 0"), "{requests}");
     fake.engine.release(fake.now());
@@ -988,7 +991,7 @@ fn the_preferred_read_replica_is_used_until_it_fails() {
 
 #[test]
 fn an_epoch_ahead_of_the_metadata_is_trusted_for_a_minute() {
-    let mut fake = Fake::new(ConsumerOptions { reset: Reset::Earliest, ..Default::default() });
+    let mut fake = Fake::new(ConsumerOptions { reset: AutoOffsetReset::Earliest, ..Default::default() });
     fake.log = 0..5;
     fake.engine.assign(fake.now(), [(partition_a0(), Some(Offset(0)))]);
     fake.pass(50);

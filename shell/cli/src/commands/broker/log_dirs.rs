@@ -79,7 +79,7 @@ impl LogDirs {
         for (node, dir) in &all {
             let bytes = dir.replicas.iter().map(|known| known.size_bytes).fold(0, u64::saturating_add);
             let mut dir_replicas = Table::new("topic, partition, size_bytes, offset_lag, is_future");
-            for ReplicaSize { spot: (topic, part), size_bytes, offset_lag, is_future } in &dir.replicas {
+            for ReplicaSize { partition: (topic, part), size_bytes, offset_lag, is_future } in &dir.replicas {
                 dir_replicas.row(json!([topic.as_str(), part.0, size_bytes, offset_lag, is_future]));
                 replicas.row(json!([node.0, topic.as_str(), part.0, size_bytes, offset_lag, is_future, dir.path]));
             }
@@ -137,7 +137,7 @@ impl MoveReplicas {
             let arrived = dirs.iter().filter(|dir| dir.path == self.to).flat_map(|dir| &dir.replicas);
             let (copying, moved): (Vec<_>, Vec<_>) = arrived.partition(|replica| replica.is_future);
             for replica in moved {
-                waiting.remove(&replica.spot);
+                waiting.remove(&replica.partition);
             }
             bar.set_position((total - waiting.len()) as u64);
             absent_polls = if copying.is_empty() && !waiting.is_empty() { absent_polls + 1 } else { 0 };

@@ -11,7 +11,8 @@ use terminal::output::joined;
 use terminal::session::{Connection, DryRun, Session};
 use terminal::table::{Table, count, printable};
 use vltava_client::{
-    Config, ErrorCode, NewTopic, Offset, OffsetAt, Overview, PartitionIndex, Resource, Text, TopicPartition,
+    ConfigEntry, ConfigResource, ErrorCode, NewTopic, Offset, OffsetSpec, Overview, PartitionIndex, Text,
+    TopicPartition,
 };
 
 /// For a topic whose replication factor is lost. The cluster's default is usually 1, which one failed disk would lose again.
@@ -220,15 +221,15 @@ async fn original_replicas(session: &Session, overview: &Overview, topic: &Store
     }
     let Some(broker) = overview.brokers.first() else { return REPLICAS_MIN };
     // The user need not have the permission to describe configs.
-    let configs = session.client.configs(Resource::broker(broker.node)).await.unwrap_or_default();
-    let default = Config::value_of(&configs, "default.replication.factor");
+    let configs = session.client.configs(ConfigResource::broker(broker.node)).await.unwrap_or_default();
+    let default = ConfigEntry::value_of(&configs, "default.replication.factor");
     default.and_then(|it| it.parse::<usize>().ok()).unwrap_or(0).max(REPLICAS_MIN)
 }
 
 /// A copy of the bucket has the same cluster id, but the brokers do not read it.
 async fn check_adopted(session: &Session, name: &Text, copied: &[Copied]) -> Result<(), CliError> {
     let partitions = Vec::from_iter((0..).zip(copied).map(|(index, _)| (name.clone(), PartitionIndex(index))));
-    let Ok(ends) = session.client.list_offsets(partitions.clone(), OffsetAt::Latest).await else {
+    let Ok(ends) = session.client.list_offsets(partitions.clone(), OffsetSpec::Latest).await else {
         // A compacted partition gets its leader only after the download.
         eprintln!("note: the topic has no leaders yet; check its offsets later with `vltava topic describe`");
         return Ok(());

@@ -11,7 +11,9 @@ use terminal::output::{name, some};
 use terminal::selectors::{PartitionSelector, selected_partitions};
 use terminal::session::{DryRun, Session};
 use terminal::table::count;
-use vltava_client::{Config, ElectionPlan, Error, ErrorCode, LeaderEpoch, NodeId, OffsetAt, Resource, TopicPartition};
+use vltava_client::{
+    ConfigEntry, ConfigResource, ElectionPlan, Error, ErrorCode, LeaderEpoch, NodeId, OffsetSpec, TopicPartition,
+};
 
 /// How long an unclean election's winner may take to lead.
 const LEADER_WAIT: Duration = Duration::from_secs(10);
@@ -174,15 +176,15 @@ async fn await_leaders(
 
 async fn serves(session: &Session, leader: NodeId, partition: TopicPartition) -> bool {
     let offsets =
-        session.with_short_timeout(session.client.offsets_on(leader, vec![partition], OffsetAt::Latest)).await;
+        session.with_short_timeout(session.client.offsets_on(leader, vec![partition], OffsetSpec::Latest)).await;
     offsets.is_ok_and(|offsets| offsets.iter().all(|(_, result)| result.is_ok()))
 }
 
 /// True also if the broker does not describe its settings, for example without the ACL.
 async fn may_have_bucket(session: &Session, broker: NodeId) -> bool {
-    let configs = session.client.configs(Resource::broker(broker));
+    let configs = session.client.configs(ConfigResource::broker(broker));
     let Ok(configs) = session.with_short_timeout(configs).await else { return true };
-    Config::value_of(&configs, "vltava.remote.storage.url").is_some_and(|url| !url.is_empty())
+    ConfigEntry::value_of(&configs, "vltava.remote.storage.url").is_some_and(|url| !url.is_empty())
 }
 
 type Planned = (TopicPartition, ElectionPlan);

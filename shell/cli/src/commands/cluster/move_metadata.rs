@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use terminal::error::CliError;
 use terminal::output::joined;
 use terminal::session::Session;
-use vltava_client::{ConfigChange, Error, NodeId, Resource, Text};
+use vltava_client::{ConfigChange, ConfigResource, Error, NodeId, Text};
 
 const HOME: &str = "vltava.metadata.home";
 /// The timeout of a migration.
@@ -42,7 +42,7 @@ impl MoveMetadata {
             (false, false) => "quorum",
         };
         let change = vec![(Text::from_static(HOME), ConfigChange::Set(Text::from_static(home)))];
-        let request = session.client.alter_configs(Resource::Broker(Text::default()), change, false);
+        let request = session.client.alter_configs(ConfigResource::Broker(Text::default()), change, false);
         session.request("migrating the metadata", request).await?;
         let voters = self.wait_for_migration(session).await?;
         let text = || match (home, &voters) {

@@ -5,7 +5,7 @@ use operations::diagnosis::{Issue, Node};
 use std::time::Duration;
 use terminal::session::Session;
 use vltava_client::http::Get;
-use vltava_client::{Broker, Config, Resource, host_and_port, is_wildcard};
+use vltava_client::{Broker, ConfigEntry, ConfigResource, host_and_port, is_wildcard};
 
 const SETTING: &str = "vltava.http.listen";
 /// The default HTTP port is the first listener's port plus this.
@@ -16,7 +16,7 @@ const RESPONSE_BYTES_MAX: usize = 1 << 20;
 pub async fn read(session: &Session, broker: &Broker, node: &mut Node, time_limit: Duration) -> Result<(), String> {
     let (client, skipped) = (&session.client, "skipped the broker's health checks");
     let (configs, issues, dirs) = tokio::join!(
-        session.with_short_timeout(client.configs(Resource::broker(broker.node))),
+        session.with_short_timeout(client.configs(ConfigResource::broker(broker.node))),
         session.with_short_timeout(client.health_issues(broker.node)),
         session.with_short_timeout(client.log_dirs(broker.node, Some(vec![])))
     );
@@ -58,8 +58,8 @@ async fn read_page(
 }
 
 /// The port of the first listener for clients. If `reached` is no listener's own port, then ports are forwarded, and it stands in.
-fn first_listener_port(configs: &[Config], reached: u16) -> u16 {
-    let list = |name: &str| Config::value_of(configs, name).unwrap_or_default().split(',').map(str::trim);
+fn first_listener_port(configs: &[ConfigEntry], reached: u16) -> u16 {
+    let list = |name: &str| ConfigEntry::value_of(configs, name).unwrap_or_default().split(',').map(str::trim);
     let ports = Vec::from_iter(list("listeners").filter_map(|listener| {
         let (name, address) = listener.split_once("://")?;
         let is_for_clients = !list("controller.listener.names").any(|it| it.eq_ignore_ascii_case(name));

@@ -8,7 +8,7 @@ use operations::usage::{ClusterUsage, LONG_WINDOW};
 use operations::{health::is_silent, mirror, names::CONSUMER_OFFSETS, racks::LeaderRacks};
 use std::collections::{BTreeMap, BTreeSet};
 use terminal::session::Session;
-use vltava_client::{ClusterDescription, Error, ErrorCode, NodeId, OffsetAt, Text, Topic, TopicPartition};
+use vltava_client::{ClusterDescription, Error, ErrorCode, NodeId, OffsetSpec, Text, Topic, TopicPartition};
 
 /// `reached` are the unfenced brokers that respond.
 pub async fn gather(
@@ -71,8 +71,8 @@ async fn read_consumers(session: &Session, topics: &[Topic], found: &mut Workloa
     let consumed: BTreeSet<&Text> = positions.iter().flat_map(Positions::keys).map(|(topic, _)| topic).collect();
     let (mut starts, mut ends) = (BTreeMap::new(), BTreeMap::new());
     for topic in topics.iter().filter(|topic| consumed.contains(&topic.name)) {
-        starts.extend(known_offsets(session, topic, OffsetAt::Earliest).await);
-        ends.extend(known_offsets(session, topic, OffsetAt::Latest).await);
+        starts.extend(known_offsets(session, topic, OffsetSpec::Earliest).await);
+        ends.extend(known_offsets(session, topic, OffsetSpec::Latest).await);
     }
     for (group, positions) in groups.iter().zip(&positions) {
         let missed = |(partition, position): (&TopicPartition, &Position)| {

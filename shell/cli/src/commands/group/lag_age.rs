@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 use std::time::{Duration, Instant};
 use terminal::session::Session;
-use vltava_client::{Consumer, ConsumerOptions, Error, Offset, Reset, TopicPartition};
+use vltava_client::{AutoOffsetReset, Consumer, ConsumerOptions, Error, Offset, TopicPartition};
 
 const POLL_WAIT: Duration = Duration::from_millis(50);
 
@@ -18,7 +18,7 @@ pub async fn of(session: &Session, unread: &[Unread]) -> Ages {
     let (mut ages, mut kept) = (Ages::new(), None);
     let deadline = Instant::now() + session.connection.request_timeout();
     let options = || ConsumerOptions {
-        reset: Reset::Earliest,
+        reset: AutoOffsetReset::Earliest,
         fetch_wait_ms: 10,
         // A broker returns a larger first batch all the same.
         partition_bytes_max: 32 << 10,

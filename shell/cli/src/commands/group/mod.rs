@@ -23,7 +23,7 @@ use terminal::output::{listed, name, some};
 use terminal::selectors::{PartitionSelector, selected_partitions};
 use terminal::session::{DryRun, Session};
 use terminal::table::{Table, count};
-use vltava_client::{ErrorCode, GroupDescription, GroupType, ListedGroup, OffsetAt, Text, TopicPartition};
+use vltava_client::{ErrorCode, GroupDescription, GroupType, ListedGroup, OffsetSpec, Text, TopicPartition};
 
 actions! {
     /// Manage consumer, share and streams groups.
@@ -154,7 +154,7 @@ async fn lags(session: &Session, groups: &[ListedGroup]) -> Result<Vec<Option<i6
     let (mut starts, mut ends) = (BTreeMap::new(), BTreeMap::new());
     for topic in topics.iter().filter(|topic| consumed.contains(&topic.name)) {
         let list = |at| known_offsets(session, topic, at);
-        let (earliest, latest) = tokio::join!(list(OffsetAt::Earliest), list(OffsetAt::Latest));
+        let (earliest, latest) = tokio::join!(list(OffsetSpec::Earliest), list(OffsetSpec::Latest));
         starts.extend(earliest);
         ends.extend(latest);
     }

@@ -12,7 +12,7 @@ use terminal::session::Session;
 use terminal::table::{Table, fields};
 use types::group_by;
 use vltava_client::{
-    GroupDescription, GroupType, MemberDescription, NodeId, Offset, OffsetAt, Tasks, Text, TopicPartition,
+    GroupDescription, GroupType, MemberDescription, NodeId, Offset, OffsetSpec, Tasks, Text, TopicPartition,
 };
 
 /// A group with its positions and the start and end offsets of its partitions.
@@ -38,8 +38,8 @@ impl Progress {
             topic.and_then(|topic| topic.partition(*index)).is_some_and(|known| known.leader.is_some())
         };
         let (led, other): (Vec<TopicPartition>, Vec<TopicPartition>) = partitions.into_iter().partition(is_led);
-        let starts = session.client.list_offsets(led.clone(), OffsetAt::Earliest).await.map_err(doing())?;
-        let mut ends = session.client.list_offsets(led, OffsetAt::Latest).await.map_err(doing())?;
+        let starts = session.client.list_offsets(led.clone(), OffsetSpec::Earliest).await.map_err(doing())?;
+        let mut ends = session.client.list_offsets(led, OffsetSpec::Latest).await.map_err(doing())?;
         ends.extend(other.into_iter().map(|partition| (partition, None)));
         let coordinator = session.client.coordinator(group.id.as_str()).await.map_err(doing())?;
         Ok(Progress { group, coordinator, positions, starts, ends, ages: Ages::new() })

@@ -13,7 +13,7 @@ use std::time::{Duration, Instant};
 use terminal::error::CliError;
 use terminal::session::{DryRun, Session};
 use terminal::table::Table;
-use vltava_client::{ConsumerOptions, Offset, PartitionIndex, Reset, TopicPartition};
+use vltava_client::{AutoOffsetReset, ConsumerOptions, Offset, PartitionIndex, TopicPartition};
 
 const TOPICS_PER_QUERY: usize = 20;
 const STALL_LIMIT: Duration = Duration::from_secs(60);
@@ -147,8 +147,12 @@ async fn export(
     plan: &DivergedTopic,
     write: &mut dyn FnMut(&[u8]) -> Result<(), CliError>,
 ) -> Result<u64, CliError> {
-    let options =
-        ConsumerOptions { read_committed: true, reset: Reset::None, fetch_wait_ms: 10, ..ConsumerOptions::default() };
+    let options = ConsumerOptions {
+        read_committed: true,
+        reset: AutoOffsetReset::None,
+        fetch_wait_ms: 10,
+        ..ConsumerOptions::default()
+    };
     let (consumer, mut records) = (session.client.consumer(options), 0);
     let reading = || session.context(format!("reading the diverged records of `{}`", plan.name));
     for log in plan.partitions.iter().filter(|it| it.first < it.end) {

@@ -12,8 +12,8 @@ use terminal::error::CliError;
 use terminal::session::{Session, all};
 use terminal::table::{Table, size};
 use vltava_client::{
-    Config, ConfigSource, NodeId, Offset, OffsetAt, Partition, PartitionIndex, ReplicaSize, Resource, Topic as Known,
-    TopicPartition,
+    ConfigEntry, ConfigResource, ConfigSource, NodeId, Offset, OffsetSpec, Partition, PartitionIndex, ReplicaSize,
+    Topic as Known, TopicPartition,
 };
 
 /// Show partitions, leaders, ISRs, sizes and configuration overrides.
@@ -49,13 +49,13 @@ impl Describe {
     async fn describe(&self, session: &Session, name: &str) -> Result<(), CliError> {
         let topic = session.topic(name).await?;
         let doing = || session.context(format!("describing topic `{name}`"));
-        let configs = session.client.configs(Resource::Topic(topic.name.clone())).await.map_err(doing())?;
+        let configs = session.client.configs(ConfigResource::Topic(topic.name.clone())).await.map_err(doing())?;
         let configs = configs.into_iter().filter(|config| self.all_configs || config.source == ConfigSource::Topic);
-        let configs: Vec<Config> = configs.collect();
+        let configs: Vec<ConfigEntry> = configs.collect();
         // A broker may be down, so show whatever is available.
         let (starts, ends, sizes, link) = tokio::join!(
-            known_offsets(session, &topic, OffsetAt::Earliest),
-            known_offsets(session, &topic, OffsetAt::Latest),
+            known_offsets(session, &topic, OffsetSpec::Earliest),
+            known_offsets(session, &topic, OffsetSpec::Latest),
             replica_sizes(session, &topic),
             mirror_link(session, name, &configs),
         );
@@ -67,7 +67,7 @@ impl Describe {
 }
 
 /// The link of a read-only mirror. A link always sets `cleanup.policy`, so most other topics need no request.
-async fn mirror_link(session: &Session, topic: &str, configs: &[Config]) -> Option<String> {
+async fn mirror_link(session: &Session, topic: &str, configs: &[ConfigEntry]) -> Option<String> {
     configs.iter().find(|config| config.name == "cleanup.policy" && config.source == ConfigSource::Topic)?;
     operations::mirror::read_only_topics(&session.client).await.remove(topic)
 }
@@ -90,7 +90,7 @@ async fn replica_sizes(session: &Session, topic: &Known) -> Vec<(NodeId, Replica
 struct Detail<'a> {
     topic: &'a Known,
     factor: usize,
-    configs: &'a [Config],
+    configs: &'a [ConfigEntry],
     starts: BTreeMap<TopicPartition, Option<Offset>>,
     ends: BTreeMap<TopicPartition, Option<Offset>>,
     sizes: &'a [(NodeId, ReplicaSize)],
@@ -99,7 +99,7 @@ struct Detail<'a> {
 
 impl Detail<'_> {
     fn size_of(&self, partition: PartitionIndex) -> Option<u64> {
-        let replicas = self.sizes.iter().filter(|(_, replica)| replica.spot.1 == partition);
+        let replicas = self.sizes.iter().filter(|(_, replica)| replica.partition.1 == partition);
         replicas.map(|(_, replica)| replica.size_bytes).reduce(u64::saturating_add)
     }
 
@@ -122,7 +122,7 @@ impl Detail<'_> {
     }
 
     fn json(&self) -> Value {
-        let config = |config: &Config| {
+        let config = |config: &ConfigEntry| {
             json!({ "name": config.name, "value": config.value, "source": source(config.source),
                 "sensitive": config.sensitive })
         };

@@ -4,7 +4,7 @@ use operations::names::{CONSUMER_OFFSETS, SCHEMAS, SHARE_GROUP_STATE, TRANSACTIO
 use std::collections::BTreeSet;
 use terminal::error::CliError;
 use terminal::session::Session;
-use vltava_client::{Config, ConfigChange, Resource, Text};
+use vltava_client::{ConfigChange, ConfigEntry, ConfigResource, Text};
 
 const REGISTRY_TOPIC: &str = "vltava.schema.registry.topic";
 pub const PROTECTION: &str = "vltava.internal.topics.deletion.protection";
@@ -17,7 +17,7 @@ pub async fn confirm_loss(
     is_dry_run: bool,
 ) -> Result<(), CliError> {
     let (configs, mut has_warned) = (broker_configs(session).await, false);
-    let registry = Config::value_of(&configs, REGISTRY_TOPIC);
+    let registry = ConfigEntry::value_of(&configs, REGISTRY_TOPIC);
     for name in topics {
         let (role, state) = if name == SCHEMAS || registry == Some(name) {
             ("belongs to the schema registry", "the schemas, without which records cannot be decoded")
@@ -35,13 +35,13 @@ pub async fn confirm_loss(
 /// These topics are compacted. With another cleanup policy, retention truncates them.
 pub async fn confirm_settings(
     session: &Session,
-    resource: &Resource,
+    resource: &ConfigResource,
     changes: &[(Text, ConfigChange)],
     is_dry_run: bool,
 ) -> Result<(), CliError> {
     let only_compacts =
         |change: &ConfigChange| matches!(change, ConfigChange::Set(policy) if policy.trim() == "compact");
-    if let Resource::Topic(topic) = resource
+    if let ConfigResource::Topic(topic) = resource
         && changes.iter().any(|(name, change)| name.as_str() == "cleanup.policy" && !only_compacts(change))
     {
         return confirm_loss(session, [topic.as_str()].into(), "applying retention to it", is_dry_run).await;
@@ -74,15 +74,18 @@ pub fn state(topic: &str) -> &'static str {
 /// Whether a broker's settings protect this topic as an internal one.
 pub async fn is_protected(session: &Session, topic: &str) -> bool {
     let configs = broker_configs(session).await;
-    Config::value_of(&configs, PROTECTION) == Some("true")
-        && (is_internal(topic) || Config::value_of(&configs, REGISTRY_TOPIC) == Some(topic))
+    ConfigEntry::value_of(&configs, PROTECTION) == Some("true")
+        && (is_internal(topic) || ConfigEntry::value_of(&configs, REGISTRY_TOPIC) == Some(topic))
 }
 
 /// Empty for a principal that may not describe the brokers.
-async fn broker_configs(session: &Session) -> Vec<Config> {
+async fn broker_configs(session: &Session) -> Vec<ConfigEntry> {
     let cluster = session.with_short_timeout(session.client.describe_cluster()).await.ok();
     let Some(node) = cluster.and_then(|it| Some(it.brokers.iter().find(|it| !it.is_fenced)?.broker.node)) else {
         return Vec::new();
     };
-    session.with_short_timeout(session.client.configs_from(node, Resource::broker(node))).await.unwrap_or_default()
+    session
+        .with_short_timeout(session.client.configs_from(node, ConfigResource::broker(node)))
+        .await
+        .unwrap_or_default()
 }

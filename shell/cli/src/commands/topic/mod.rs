@@ -16,7 +16,7 @@ use terminal::error::CliError;
 use terminal::session::{DryRun, Session, all, pair};
 use terminal::table::{Table, count};
 use vltava_client::{
-    ConfigChange, ErrorCode, NewTopic, NodeId, Offset, OffsetAt, Partition, Resource, Text, Topic as Known,
+    ConfigChange, ConfigResource, ErrorCode, NewTopic, NodeId, Offset, OffsetSpec, Partition, Text, Topic as Known,
     TopicPartition,
 };
 
@@ -190,7 +190,11 @@ impl List {
 }
 
 /// The offsets from the partition leaders that respond in time.
-pub async fn known_offsets(session: &Session, topic: &Known, at: OffsetAt) -> BTreeMap<TopicPartition, Option<Offset>> {
+pub async fn known_offsets(
+    session: &Session,
+    topic: &Known,
+    at: OffsetSpec,
+) -> BTreeMap<TopicPartition, Option<Offset>> {
     let led = partitions_by_node([topic], |partition| partition.leader.as_slice());
     let requests =
         led.into_values().map(|partitions| session.with_short_timeout(session.client.list_offsets(partitions, at)));
@@ -209,7 +213,7 @@ impl Alter {
         if !self.config.is_empty() || !self.delete_config.is_empty() {
             let set = texts(&self.config).into_iter().map(|(name, value)| (name, ConfigChange::Set(value)));
             let delete = self.delete_config.iter().map(|name| (Text::from(name.as_str()), ConfigChange::Delete));
-            let (resource, changes) = (Resource::Topic(topic.name.clone()), set.chain(delete).collect());
+            let (resource, changes) = (ConfigResource::Topic(topic.name.clone()), set.chain(delete).collect());
             alter_settings(session, &resource, changes, is_dry_run).await?;
         }
         if let Some(total) = self.partitions {
@@ -230,7 +234,7 @@ const PROTECTION: &str = "vltava.deletion.protection";
 
 /// The setting that protects a topic. DeleteTopics has no dry run, so a caller who may not read it learns of it only from the deletion.
 async fn protection(session: &Session, topic: &str) -> Option<&'static str> {
-    let configs = session.client.configs(Resource::Topic(topic.into())).await.ok()?;
+    let configs = session.client.configs(ConfigResource::Topic(topic.into())).await.ok()?;
     if configs.iter().any(|it| it.name == PROTECTION && it.value.as_deref() == Some("true")) {
         return Some(PROTECTION);
     }

@@ -6,7 +6,7 @@ use terminal::error::CliError;
 use terminal::selectors::{PartitionSelector, moment, selected_partitions};
 use terminal::session::{DryRun, Session};
 use terminal::table::Table;
-use vltava_client::{Offset, OffsetAt, TopicPartition};
+use vltava_client::{Offset, OffsetSpec, TopicPartition};
 
 /// Show the latest or earliest offsets, or those at a timestamp.
 #[derive(Debug, Args)]
@@ -21,7 +21,7 @@ pub struct Offsets {
     /// earliest, latest, max-timestamp, earliest-local, latest-tiered, or a time: 2026-11-26T10:00 (UTC), epoch
     /// milliseconds, or -90m
     #[arg(long, value_name = "TIME", default_value = "latest", value_parser = offset_at, allow_hyphen_values = true)]
-    time: OffsetAt,
+    time: OffsetSpec,
 }
 
 /// Delete the oldest records of partitions.
@@ -52,14 +52,14 @@ pub struct Producers {
 }
 
 /// Parses a named offset or a time.
-pub fn offset_at(text: &str) -> Result<OffsetAt, String> {
+pub fn offset_at(text: &str) -> Result<OffsetSpec, String> {
     Ok(match text {
-        "earliest" | "-2" => OffsetAt::Earliest,
-        "latest" | "-1" => OffsetAt::Latest,
-        "max-timestamp" | "-3" => OffsetAt::MaxTimestamp,
-        "earliest-local" | "-4" => OffsetAt::EarliestLocal,
-        "latest-tiered" | "-5" => OffsetAt::LatestTiered,
-        other => OffsetAt::Time(moment(other)?),
+        "earliest" | "-2" => OffsetSpec::Earliest,
+        "latest" | "-1" => OffsetSpec::Latest,
+        "max-timestamp" | "-3" => OffsetSpec::MaxTimestamp,
+        "earliest-local" | "-4" => OffsetSpec::EarliestLocal,
+        "latest-tiered" | "-5" => OffsetSpec::LatestTiered,
+        other => OffsetSpec::Time(moment(other)?),
     })
 }
 
@@ -79,8 +79,8 @@ impl DeleteRecords {
     pub async fn run(&self, session: &Session) -> Result<(), CliError> {
         let partitions = selected_partitions(session, &self.scopes).await?;
         let doing = || session.context("deleting records");
-        let starts = session.client.list_offsets(partitions.clone(), OffsetAt::Earliest).await.map_err(doing())?;
-        let mut after = session.client.list_offsets(partitions, OffsetAt::Latest).await.map_err(doing())?;
+        let starts = session.client.list_offsets(partitions.clone(), OffsetSpec::Earliest).await.map_err(doing())?;
+        let mut after = session.client.list_offsets(partitions, OffsetSpec::Latest).await.map_err(doing())?;
         if let Some(before) = self.before.map(Offset) {
             let short = after.iter().find_map(|(partition, end)| Some((partition, end.filter(|end| *end < before)?)));
             if let Some((partition, end)) = short {

@@ -8,7 +8,7 @@ use terminal::error::CliError;
 use terminal::output::grouped;
 use terminal::session::{DryRun, Session};
 use terminal::table::count;
-use vltava_client::{Config, ConfigChange, NodeId, Resource, Text, Topic, TopicPartition};
+use vltava_client::{ConfigChange, ConfigEntry, ConfigResource, NodeId, Text, Topic, TopicPartition};
 
 const ENABLE: &str = "remote.storage.enable";
 const RECALL: &str = "vltava.remote.recall.on.disable";
@@ -55,7 +55,7 @@ impl Recall {
             // This config has kept the objects in the bucket until now, and Kafka does not know it.
             for name in &tiered {
                 let changes = vec![(Text::from_static(RECALL), ConfigChange::Delete)];
-                let altered = session.client.alter_configs(Resource::Topic(name.clone()), changes, false);
+                let altered = session.client.alter_configs(ConfigResource::Topic(name.clone()), changes, false);
                 session.request(format!("completing the recall of topic `{name}`"), altered).await?;
             }
         }
@@ -67,9 +67,11 @@ impl Recall {
 
     /// Returns whether the topic was tiered, or its recall was interrupted.
     async fn disable(&self, session: &Session, name: &Text) -> Result<bool, CliError> {
-        let (resource, doing) = (Resource::Topic(name.clone()), format!("disabling tiered storage for topic `{name}`"));
+        let (resource, doing) =
+            (ConfigResource::Topic(name.clone()), format!("disabling tiered storage for topic `{name}`"));
         let configs = session.request(doing.clone(), session.client.configs(resource.clone())).await?;
-        let is_true = |name: &str| Config::value_of(&configs, name).is_some_and(|it| it.eq_ignore_ascii_case("true"));
+        let is_true =
+            |name: &str| ConfigEntry::value_of(&configs, name).is_some_and(|it| it.eq_ignore_ascii_case("true"));
         let delete = |name| (Text::from_static(name), ConfigChange::Delete);
         if is_true(ENABLE) {
             let recall = (Text::from_static(RECALL), ConfigChange::Set(Text::from_static("true")));
@@ -103,8 +105,8 @@ async fn remaining(session: &Session, node: NodeId, partitions: &[TopicPartition
     let names: BTreeSet<&Text> = partitions.iter().map(|(topic, _)| topic).collect();
     for name in names {
         let configs =
-            session.request(doing(), session.client.configs_from(node, Resource::Topic(name.clone()))).await?;
-        if Config::value_of(&configs, ENABLE) == Some("true") {
+            session.request(doing(), session.client.configs_from(node, ConfigResource::Topic(name.clone()))).await?;
+        if ConfigEntry::value_of(&configs, ENABLE) == Some("true") {
             return Ok(Some(format!("has not seen the change of topic {name} yet")));
         }
     }

@@ -11,7 +11,7 @@ use terminal::error::CliError;
 use terminal::output::{listed, name};
 use terminal::session::Session;
 use terminal::table::count;
-use vltava_client::{Config, ConfigSource, Resource, Text, Topic};
+use vltava_client::{ConfigEntry, ConfigResource, ConfigSource, Text, Topic};
 
 /// Change the replication factor of a topic while it is in use.
 #[derive(Debug, Args)]
@@ -87,9 +87,8 @@ async fn unreplicated(session: &Session) -> Result<Vec<Topic>, CliError> {
     let mut found = BTreeSet::new();
     for (name, configs) in described {
         match configs {
-            Ok(configs) => {
-                found.extend((Config::value_of(&configs, REPLICATION_STATUS) == Some(UNREPLICATED)).then_some(name))
-            }
+            Ok(configs) => found
+                .extend((ConfigEntry::value_of(&configs, REPLICATION_STATUS) == Some(UNREPLICATED)).then_some(name)),
             Err(refused) => session.warn(&format!("skipping topic `{name}`: {refused}")),
         }
     }
@@ -99,7 +98,7 @@ async fn unreplicated(session: &Session) -> Result<Vec<Topic>, CliError> {
 
 /// A default minimum follows the factor, so only an explicit one can be too high.
 async fn minimum_note(session: &Session, topic: &Topic, factor: usize) -> Option<String> {
-    let configs = session.client.configs(Resource::Topic(topic.name.clone())).await.ok()?;
+    let configs = session.client.configs(ConfigResource::Topic(topic.name.clone())).await.ok()?;
     let config = configs.iter().find(|it| it.name == "min.insync.replicas" && it.source != ConfigSource::Default)?;
     let min_isr =
         config.value.as_deref()?.parse::<usize>().ok().filter(|min_isr| *min_isr > 1 && *min_isr >= factor)?;

@@ -19,7 +19,7 @@ use terminal::output::write_out;
 use terminal::selectors::PartitionSelector;
 use terminal::session::Session;
 use terminal::table::printable;
-use vltava_client::{ADMIN, GroupDescription, GroupType, ListedGroup, Refused, TopicPartition};
+use vltava_client::{ADMIN, ApiError, GroupDescription, GroupType, ListedGroup, TopicPartition};
 
 pub const TOOL: Tool = Tool {
     name: "kafka-groups",
@@ -203,7 +203,7 @@ async fn delete_offsets(session: &Session, name: &str, partitions: Vec<TopicPart
 }
 
 /// The STATUS column of `--delete-offsets`.
-fn status(result: &Result<(), Refused>) -> String {
+fn status(result: &Result<(), ApiError>) -> String {
     result.as_ref().map_or_else(|why| format!("Error: {why}"), |()| "Successful".to_owned())
 }
 

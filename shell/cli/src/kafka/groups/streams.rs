@@ -17,7 +17,7 @@ use terminal::output::{name, write_out};
 use terminal::selectors::selected_partitions;
 use terminal::session::Session;
 use terminal::table::printable;
-use vltava_client::{ErrorCode, GroupDescription, OffsetAt, Subtopology, Tasks, Text, TopicPartition};
+use vltava_client::{ErrorCode, GroupDescription, OffsetSpec, Subtopology, Tasks, Text, TopicPartition};
 
 const STATE: StateTable =
     StateTable { gap: " ", assignor: None, state: 25, epoch: 15, target: ("TARGET-ASSIGNMENT-EPOCH", 25) };
@@ -137,7 +137,7 @@ async fn offsets(session: &Session, group: GroupDescription, is_verbose: bool) -
     let assigned: Vec<_> = progress.rows().filter(|(.., owners)| !owners.is_empty()).collect();
     let uncommitted = assigned.iter().filter(|(_, [committed, end, _], _)| committed.is_none() && end.is_some());
     let starts =
-        session.client.list_offsets(uncommitted.map(|(partition, ..)| (*partition).clone()), OffsetAt::Earliest);
+        session.client.list_offsets(uncommitted.map(|(partition, ..)| (*partition).clone()), OffsetSpec::Earliest);
     let starts = session.request("listing offsets", starts).await?;
     let mut rows = Vec::new();
     for (partition @ (topic, index), [committed, end, _], _) in assigned {

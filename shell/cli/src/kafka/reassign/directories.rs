@@ -33,7 +33,7 @@ impl Directories {
             for directory in session.request(doing, session.client.log_dirs(node, None)).await? {
                 for replica in directory.replicas {
                     let placement = if replica.is_future { &mut found.future } else { &mut found.current };
-                    placement.insert((node, replica.spot), directory.path.clone());
+                    placement.insert((node, replica.partition), directory.path.clone());
                 }
             }
         }

@@ -4,8 +4,8 @@ use crate::world::TIMEOUT_MAX;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use vltava_client::{
-    AclFilter, Bytes, Client, ConfigSource, ConsumerOptions, Error, GroupType, NodeId, Offset, OffsetAt, Resource,
-    Text, TopicPartition,
+    AclFilter, Bytes, Client, ConfigResource, ConfigSource, ConsumerOptions, Error, GroupType, NodeId, Offset,
+    OffsetSpec, Text, TopicPartition,
 };
 
 pub type State = BTreeSet<String>;
@@ -26,11 +26,11 @@ impl Observer {
         let (mut state, mut led) = (State::new(), Vec::new());
         let overview = self.client.overview().await?;
         let mut resources = self.client.config_resources().await?;
-        resources.retain(|resource| matches!(resource, Resource::Group(_) | Resource::ClientMetrics(_)));
-        resources.push(Resource::Broker(Text::default()));
+        resources.retain(|resource| matches!(resource, ConfigResource::Group(_) | ConfigResource::ClientMetrics(_)));
+        resources.push(ConfigResource::Broker(Text::default()));
         let ids = |nodes: &[NodeId]| nodes.iter().map(|node| node.0).collect::<Vec<_>>();
         for topic in overview.topics.iter().filter(|topic| !topic.is_internal) {
-            resources.push(Resource::Topic(topic.name.clone()));
+            resources.push(ConfigResource::Topic(topic.name.clone()));
             for partition in &topic.partitions {
                 let (replicas, leader) = (ids(&partition.replicas), partition.leader.map_or(-1, |node| node.0));
                 state.insert(format!(
@@ -41,12 +41,12 @@ impl Observer {
             }
         }
         for id in overview.brokers.iter().map(|broker| Text::from(broker.node.to_string())) {
-            resources.extend([Resource::Broker(id.clone()), Resource::BrokerLogger(id)]);
+            resources.extend([ConfigResource::Broker(id.clone()), ConfigResource::BrokerLogger(id)]);
         }
         for resource in resources {
             for config in self.client.configs(resource.clone()).await? {
                 let is_inherited =
-                    config.source == ConfigSource::AllBrokers && resource != Resource::Broker(Text::default());
+                    config.source == ConfigSource::AllBrokers && resource != ConfigResource::Broker(Text::default());
                 if !is_inherited && ![ConfigSource::Default, ConfigSource::BrokerFile].contains(&config.source) {
                     state.insert(format!("config {resource:?} {}={}", config.name, config.value.unwrap_or_default()));
                 }
@@ -89,7 +89,7 @@ impl Observer {
     }
 
     async fn logs(&mut self, topic_partitions: Vec<TopicPartition>, state: &mut State) -> Result<(), Error> {
-        for ((topic, index), start) in self.client.list_offsets(topic_partitions.clone(), OffsetAt::Earliest).await? {
+        for ((topic, index), start) in self.client.list_offsets(topic_partitions.clone(), OffsetSpec::Earliest).await? {
             state.extend(start.filter(|start| start.0 > 0).map(|start| format!("log start {topic}-{index} {start}")));
         }
         for ((topic, index), producers) in self.client.producers(topic_partitions.clone()).await? {
@@ -98,7 +98,7 @@ impl Observer {
         }
         // Topics of this name only provide volume.
         let small = topic_partitions.into_iter().filter(|(topic, _)| !topic.starts_with("bulk"));
-        for (topic_partition, end) in self.client.list_offsets(small, OffsetAt::Latest).await? {
+        for (topic_partition, end) in self.client.list_offsets(small, OffsetSpec::Latest).await? {
             let end = end.unwrap_or(Offset(0));
             let from = self.read.insert(topic_partition.clone(), end).unwrap_or(Offset(0));
             if from < end {

@@ -35,7 +35,8 @@ impl JaasFile {
     }
 
     pub fn read(path: &str, properties: &SystemProperties) -> Result<JaasFile, String> {
-        let text = properties::read(Path::new(path)).map_err(|why| format!("cannot read JAAS file {path}: {why}"))?;
+        let text = properties::read_properties_text(Path::new(path))
+            .map_err(|why| format!("cannot read JAAS file {path}: {why}"))?;
         JaasFile::parse(path, &text, properties)
     }
 

@@ -130,11 +130,6 @@ impl Store {
         if found.is_empty() { Err(problem) } else { Ok(found) }
     }
 
-    #[deprecated(note = "renamed to `ca_certificates`")]
-    pub fn authorities(&self, name: &str) -> Checked<Vec<CertificateDer<'static>>> {
-        self.ca_certificates(name)
-    }
-
     /// The first usable key.
     pub fn identity(&self, name: &str, key_password: &Secret) -> Checked<Identity> {
         Ok(self.identities(name, key_password)?.0.swap_remove(0))

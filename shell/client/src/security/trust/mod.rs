@@ -138,11 +138,6 @@ impl Options {
         let versions = [(&TLS12, self.versions[0]), (&TLS13, self.versions[1])];
         versions.into_iter().filter_map(|(version, is_on)| is_on.then_some(version)).collect()
     }
-
-    #[deprecated(note = "renamed to `protocol_versions`")]
-    pub fn spoken(&self) -> Vec<&'static SupportedProtocolVersion> {
-        self.protocol_versions()
-    }
 }
 
 /// Kafka's name for a cipher suite.

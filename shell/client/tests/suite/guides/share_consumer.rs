@@ -19,7 +19,7 @@ fn join_queue(bootstrap: &str, group: &str, topic: &str, mode: &str) -> Result<S
 
 async fn start_at_earliest(client: &Client, group: &str) -> Result<(), Error> {
     let change = ("share.auto.offset.reset".into(), ConfigChange::Set("earliest".into()));
-    client.alter_configs(Resource::Group(group.into()), vec![change], false).await
+    client.alter_configs(ConfigResource::Group(group.into()), vec![change], false).await
 }
 
 async fn drain(consumer: ShareConsumer, idle: Duration) -> Result<usize, Error> {

@@ -184,7 +184,7 @@ impl Source {
         let url = &self.url;
         let text = match url.strip_prefix("file://").or(url.strip_prefix("file:")) {
             Some(path) => std::fs::read(path).map_err(|error| error.to_string()),
-            None => stores::get(url, &self.tls, self.allows_http, KEYS_BYTES_MAX),
+            None => vltava_client::http::download(url, &self.tls, self.allows_http, KEYS_BYTES_MAX),
         };
         let hint = if url.starts_with("http://") && !self.allows_http {
             format!(", or {ALLOW_HTTP}=true")

@@ -1,7 +1,7 @@
 //! Security settings are enforced: placeholders, dynamic trust stores, APIs for nodes and size limits.
 
 use super::*;
-use vltava_client::{ConfigChange, ConfigSource, Resource};
+use vltava_client::{ConfigChange, ConfigResource, ConfigSource};
 
 const TRUSTSTORE: &str = "listener.name.ssl.ssl.truststore.location";
 /// Brokers have their own listener, where withdrawing their CA would be refused.
@@ -32,7 +32,8 @@ fn a_dynamic_trust_store_withdraws_a_ca_also_after_a_restart() {
         client.overview().await.map(|_| client)
     };
     run(async {
-        let (client, own) = (connect(&broker, "old").await.expect("its CA is trusted"), Resource::Broker("1".into()));
+        let (client, own) =
+            (connect(&broker, "old").await.expect("its CA is trusted"), ConfigResource::Broker("1".into()));
         let set = |name: &str, file| {
             client.alter_configs(own.clone(), vec![(name.into(), ConfigChange::Set(next.path(file).into()))], false)
         };
@@ -55,8 +56,10 @@ fn a_dynamic_trust_store_withdraws_a_ca_also_after_a_restart() {
     let authority = std::mem::replace(&mut broker.authority, Authority::new());
     let broker = Broker::with(authority, &[MUTUAL, &["vltava.security.ignore.dynamic=true"]].concat(), None);
     let delete = vec![(TRUSTSTORE.into(), ConfigChange::Delete)];
-    run(async { connect(&broker, "old").await?.alter_configs(Resource::Broker("1".into()), delete, false).await })
-        .expect("a setting whose file is gone can be deleted");
+    run(async {
+        connect(&broker, "old").await?.alter_configs(ConfigResource::Broker("1".into()), delete, false).await
+    })
+    .expect("a setting whose file is gone can be deleted");
 }
 
 /// Sends a request with a null client id. None if the broker closes the connection.
@@ -94,7 +97,7 @@ fn a_placeholder_is_not_the_password() {
             Client::new(AdminConfig::from_text(&format!("bootstrap.servers={}\n{sasl}", broker.address()))?).await?;
         let change =
             ("listener.name.sasl_plaintext.sasl.enabled.mechanisms".into(), ConfigChange::Set(placeholder.into()));
-        client.alter_configs(Resource::Broker("1".into()), vec![change], true).await
+        client.alter_configs(ConfigResource::Broker("1".into()), vec![change], true).await
     });
     let refusal = refusal.expect_err("there is no such mechanism").to_string();
     assert!(refusal.contains("withheld") && !refusal.contains("secret"), "{refusal}");

@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 use tokio::time::sleep;
 use types::Timestamp;
 use vltava_client::batches::{Builder, Header, Template};
-use vltava_client::{Bytes, ConfigChange, Resource};
+use vltava_client::{Bytes, ConfigChange, ConfigResource};
 use wire::delete_records_request::{DeleteRecordsPartition, DeleteRecordsTopic};
 use wire::fetch_response::PartitionData;
 use wire::{DeleteRecordsRequest, FetchRequest, Records};
@@ -151,7 +151,7 @@ async fn configure_and_wait(
 ) -> Outcome {
     const DONE: &str = "partitions done";
     let changes = vec![(name.into(), ConfigChange::Set(value.into()))];
-    context.site.admin.alter_configs(Resource::Topic(context.name.into()), changes, false).await?;
+    context.site.admin.alter_configs(ConfigResource::Topic(context.name.into()), changes, false).await?;
     let (mut connection, start) = (context.connect().await?, Instant::now());
     while context.tally.get(DONE) < request.topics[0].partitions.len() as u64 {
         sleep(Duration::from_millis(500)).await;

@@ -4,7 +4,7 @@ use super::SharedObservations;
 use crate::actor::{Actor, ActorInput, ActorOutput};
 use crate::actors::{SharedOracle, retry_stuck};
 use crate::host::Host;
-use client::{Consumer, ConsumerEvent, ConsumerOptions, Options, Reset, TopicPartition};
+use client::{AutoOffsetReset, Consumer, ConsumerEvent, ConsumerOptions, Options, TopicPartition};
 use types::{Instant, Now};
 
 pub struct Tail {
@@ -22,7 +22,8 @@ impl Tail {
         oracle: SharedOracle,
         observations: SharedObservations,
     ) -> Tail {
-        let consumer = Consumer::new(ConsumerOptions { cluster, reset: Reset::Earliest, ..ConsumerOptions::default() });
+        let consumer =
+            Consumer::new(ConsumerOptions { cluster, reset: AutoOffsetReset::Earliest, ..ConsumerOptions::default() });
         Tail { host: Host::new(consumer), unassigned: Some(partitions), oracle, observations }
     }
 
@@ -45,8 +46,8 @@ impl Actor for Tail {
         }
         self.read(now);
         while let Some(event) = self.host.engine.poll_event() {
-            if let ConsumerEvent::Stuck { spot, position, code } = event {
-                retry_stuck(&mut self.host.engine, now, (spot, position, code), false);
+            if let ConsumerEvent::Stuck { partition, position, code } = event {
+                retry_stuck(&mut self.host.engine, now, (partition, position, code), false);
             }
         }
         self.host.output(out);

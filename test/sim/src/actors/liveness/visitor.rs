@@ -5,10 +5,10 @@ use crate::actor::{Actor, ActorInput, ActorOutput};
 use crate::actors::{NewTopic, create};
 use crate::host::Host;
 use bytes::Bytes;
-use client::admin::{AdminRequest, AlterConfigs, ConfigChange, Resource};
+use client::admin::{AdminRequest, AlterConfigs, ConfigChange, ConfigResource};
 use client::{
-    Admin, Consumer, ConsumerEvent, ConsumerOptions, Ending, GroupOptions, GroupProtocol, NotTaken, Options, Producer,
-    ProducerOptions, ProducerRecord, Reset, Target,
+    Admin, AutoOffsetReset, Consumer, ConsumerEvent, ConsumerOptions, Ending, EnqueueError, GroupOptions,
+    GroupProtocol, Options, Producer, ProducerOptions, ProducerRecord, Target,
 };
 use std::cell::RefCell;
 use std::collections::BTreeSet;
@@ -79,7 +79,7 @@ impl Visitor {
             cluster: options.clone(),
             group: Some(group),
             read_committed: true,
-            reset: Reset::Earliest,
+            reset: AutoOffsetReset::Earliest,
             ..ConsumerOptions::default()
         });
         Visitor {
@@ -110,7 +110,7 @@ impl Visitor {
             Step::AlterConfig => {
                 let changes = vec![(Text::from_static("retention.ms"), ConfigChange::Set(Text::from_static("-1")))];
                 let alter =
-                    AlterConfigs { resource: Resource::Topic(self.name.clone()), changes, validate_only: false };
+                    AlterConfigs { resource: ConfigResource::Topic(self.name.clone()), changes, validate_only: false };
                 after(self.administrate(now, alter.request())?, Step::InitTransactions)
             }
             Step::InitTransactions => after(self.begin_transaction(now)?, Step::Write(0)),
@@ -151,8 +151,8 @@ impl Visitor {
         let record = ProducerRecord::new(self.name.clone(), Bytes::from_static(b"visit")).partition(index);
         match self.producer.engine.send(now, &record) {
             Ok(_) => Ok(true),
-            Err(NotTaken::Full | NotTaken::Unknown(_)) => Ok(false),
-            Err(NotTaken::Refused(error)) => Err(format!("{error:?}")),
+            Err(EnqueueError::Full | EnqueueError::Unknown(_)) => Ok(false),
+            Err(EnqueueError::Refused(error)) => Err(format!("{error:?}")),
         }
     }
 

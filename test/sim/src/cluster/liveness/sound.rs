@@ -64,7 +64,7 @@ impl Liveness {
 
     fn elect_preferred_leaders(&mut self) {
         "during a preferred election".clone_into(&mut self.phase);
-        self.request(&ElectLeaders { unclean: false, spots: None, timeout_ms: TIMEOUT_MS });
+        self.request(&ElectLeaders { unclean: false, partitions: None, timeout_ms: TIMEOUT_MS });
         self.settle();
     }
 }

@@ -31,7 +31,7 @@ fn row(entry: &Entry, status: &str) -> Value {
     let (failure, record) = (entry.failure.as_ref(), entry.original.as_ref().unwrap_or(&entry.letter));
     let time = jiff::Timestamp::from_millisecond(entry.letter.timestamp.0).ok();
     json!([
-        location(&entry.spot, entry.letter.offset),
+        location(&entry.partition, entry.letter.offset),
         time.map(|time| format!("{time:.0}")),
         failure.map(|failure| location(&failure.source, failure.offset)),
         failure.and_then(|failure| failure.delivery_count),
@@ -46,7 +46,7 @@ fn row(entry: &Entry, status: &str) -> Value {
 fn to_json(entry: &Entry, status: &str) -> Value {
     let (failure, record) = (entry.failure.as_ref(), entry.original.as_ref().unwrap_or(&entry.letter));
     let (key, value, headers) = (record.key.clone(), record.value.clone(), without_error_headers(record));
-    let mut json = record_json::json(&entry.spot, &ConsumedRecord { key, value, headers, ..entry.letter.clone() });
+    let mut json = record_json::json(&entry.partition, &ConsumedRecord { key, value, headers, ..entry.letter.clone() });
     let source = |Failure { source, offset, .. }: &Failure| json!({ "topic": source.0.as_str(), "partition": source.1.0, "offset": offset.0 });
     json["source"] = json!(failure.map(source));
     json["delivery_count"] = json!(failure.and_then(|failure| failure.delivery_count));
