@@ -12,6 +12,7 @@ use hyper::Uri;
 use hyper::client::conn::http1::{SendRequest, handshake};
 use hyper::header::{ACCEPT, AUTHORIZATION, CONTENT_TYPE, HOST, HeaderValue};
 use hyper_util::rt::TokioIo;
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use std::io::{Error, ErrorKind, Result};
 use std::sync::Arc;
 use std::time::Duration;
@@ -104,11 +105,9 @@ fn not_http(error: hyper::Error) -> Error {
 
 /// The request of OAuth's client credentials grant. `client` is the Authorization header, and `scope` may be empty.
 pub fn token_request(url: &Url, client: &[u8], scope: &str) -> Result<Request> {
-    let mut body = format!("grant_type=client_credentials{}", if scope.is_empty() { "" } else { "&scope=" });
-    body.extend(scope.bytes().map(|byte| match byte.is_ascii_alphanumeric() || b"-._~".contains(&byte) {
-        true => char::from(byte).to_string(),
-        false => format!("%{byte:02X}"),
-    }));
+    const RESERVED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
+    let parameter = if scope.is_empty() { "" } else { "&scope=" };
+    let body = format!("grant_type=client_credentials{parameter}{}", utf8_percent_encode(scope, RESERVED));
     let mut client = HeaderValue::from_bytes(client).map_err(Error::other)?;
     client.set_sensitive(true);
     let request = hyper::Request::post(&url.target).header(AUTHORIZATION, client).header(ACCEPT, "application/json");
