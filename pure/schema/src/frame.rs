@@ -2,6 +2,7 @@
 
 use crate::Error;
 use std::fmt;
+pub use uuid::Uuid;
 
 pub const KEY_HEADER: &str = "__key_schema_id";
 pub const VALUE_HEADER: &str = "__value_schema_id";
@@ -12,12 +13,9 @@ const MAGIC_GUID: u8 = 1;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum SchemaId {
     Id(i32),
-    Guid(Guid),
+    /// A hash of the schema, which is the same in every registry.
+    Guid(Uuid),
 }
-
-/// A hash of a schema, which is the same in every registry. It is written as a UUID.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct Guid(pub [u8; 16]);
 
 /// A key or value without its schema id.
 #[derive(Clone, Copy, Debug)]
@@ -47,7 +45,9 @@ pub fn split<'a>(data: &'a [u8], header: Option<&'a [u8]>) -> Result<(SchemaId, 
 fn split_id(bytes: &[u8]) -> Option<(SchemaId, &[u8])> {
     match bytes.split_first()? {
         (&MAGIC_ID, rest) => rest.split_first_chunk().map(|(id, rest)| (SchemaId::Id(i32::from_be_bytes(*id)), rest)),
-        (&MAGIC_GUID, rest) => rest.split_first_chunk().map(|(guid, rest)| (SchemaId::Guid(Guid(*guid)), rest)),
+        (&MAGIC_GUID, rest) => {
+            rest.split_first_chunk().map(|(guid, rest)| (SchemaId::Guid(Uuid::from_bytes(*guid)), rest))
+        }
         _ => None,
     }
 }
@@ -58,20 +58,10 @@ pub fn join(id: i32, body: &[u8]) -> Vec<u8> {
     [&[MAGIC_ID][..], &id.to_be_bytes(), body].concat()
 }
 
-impl Guid {
-    #[must_use]
-    pub fn parse(text: &str) -> Option<Guid> {
-        let is_uuid = text.split('-').map(str::len).eq([8, 4, 4, 4, 12]) && !text.contains('+');
-        let number = u128::from_str_radix(&text.replace('-', ""), 16).ok().filter(|_| is_uuid)?;
-        Some(Guid(number.to_be_bytes()))
-    }
-}
-
-impl fmt::Display for Guid {
-    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let hex = format!("{:032x}", u128::from_be_bytes(self.0));
-        write!(formatter, "{}-{}-{}-{}-{}", &hex[..8], &hex[8..12], &hex[12..16], &hex[16..20], &hex[20..])
-    }
+/// Parses a UUID in its usual form, with hyphens. `Uuid::try_parse` alone also accepts three others.
+#[must_use]
+pub fn parse_uuid(text: &str) -> Option<Uuid> {
+    Uuid::try_parse(text).ok().filter(|_| text.len() == uuid::fmt::Hyphenated::LENGTH)
 }
 
 impl fmt::Display for SchemaId {
@@ -100,8 +90,8 @@ mod tests {
         fn a_header_takes_precedence(guid: [u8; 16], indexes: Vec<u8>, data: Vec<u8>) {
             let header = [&[MAGIC_GUID][..], &guid, &indexes].concat();
             let (found, payload) = split(&data, Some(&header)).unwrap();
-            prop_assert_eq!((found, payload.header_rest, payload.body), (SchemaId::Guid(Guid(guid)), Some(&indexes[..]), &data[..]));
-            prop_assert_eq!(Guid::parse(&Guid(guid).to_string()), Some(Guid(guid)));
+            prop_assert_eq!((found, payload.header_rest, payload.body), (SchemaId::Guid(Uuid::from_bytes(guid)), Some(&indexes[..]), &data[..]));
+            prop_assert_eq!(parse_uuid(&Uuid::from_bytes(guid).to_string()), Some(Uuid::from_bytes(guid)));
         }
     }
 

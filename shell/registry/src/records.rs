@@ -4,7 +4,7 @@ use crate::catalog::{Metadata, Packed, Reference, RuleSet, Stored, Version};
 use crate::subject::Subject;
 use base64ct::{Base64, Encoding};
 use schema::Format;
-use schema::frame::Guid;
+use schema::frame::Uuid;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
 use std::sync::Arc;
@@ -129,7 +129,7 @@ pub fn parse_version(subject: &Subject, value: &[u8], timestamp_ms: i64) -> Resu
         rule_set: fields.rule_set.map(Packed::new),
     };
     let given = fields.md5.and_then(|text| Base64::decode_vec(&text).ok()?.try_into().ok());
-    let guid = given.map_or_else(|| stored.guid(), Guid);
+    let guid = given.map_or_else(|| stored.guid(), Uuid::from_bytes);
     Ok(Version {
         id: fields.id,
         guid,
@@ -150,7 +150,7 @@ impl Change {
             value.remove("schemaType");
         }
         if version.guid != version.stored.guid() {
-            value.insert("md5".to_owned(), Base64::encode_string(&version.guid.0).into());
+            value.insert("md5".to_owned(), Base64::encode_string(version.guid.as_bytes()).into());
         }
         let place = [("version", json!(number)), ("id", json!(version.id)), ("deleted", json!(version.is_deleted))];
         value.extend(place.map(|(name, field)| (name.to_owned(), field)));

@@ -4,7 +4,8 @@ use crate::error::CliError;
 use crate::session::{Connection, Session};
 use crate::target::{BOOTSTRAP_VARIABLE, variable};
 use operations::schemas::{
-    Codec, Guid, HttpTransport, RegistryClient, SchemaId, Settings, URL_PROPERTY, configured_addresses, discover_or,
+    Codec, HttpTransport, RegistryClient, SchemaId, Settings, URL_PROPERTY, configured_addresses, discover_or,
+    parse_uuid,
 };
 
 const VARIABLE: &str = "VLTAVA_SCHEMA_REGISTRY";
@@ -64,5 +65,5 @@ pub async fn codec(session: &Session, url: Option<&str>, context: Option<&str>) 
 
 pub fn schema_id(text: &str) -> Result<SchemaId, String> {
     let id = text.parse().ok().filter(|id| *id >= 0).map(SchemaId::Id);
-    id.or_else(|| Guid::parse(text).map(SchemaId::Guid)).ok_or_else(|| "expected a schema id or a GUID".to_owned())
+    id.or_else(|| parse_uuid(text).map(SchemaId::Guid)).ok_or_else(|| "expected a schema id or a GUID".to_owned())
 }

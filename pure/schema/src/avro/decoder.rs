@@ -5,7 +5,7 @@ use super::document::{escape, escape_bytes, key, non_finite_name, quote, separat
 use super::encoder::branch_for;
 use super::fault::{Fault, fault};
 use super::model::{Kind, Logical, Primitive, Schema, Type, TypeId};
-use crate::frame::Guid;
+use crate::frame::Uuid;
 use crate::limits::DECODED_BYTES_MAX;
 use std::fmt::{Debug, Write};
 
@@ -140,7 +140,7 @@ impl Decoder<'_> {
 
     fn bytes(&mut self, decoded: &Type, bytes: &[u8]) -> Result<(), Fault> {
         match (decoded.logical, <[u8; 16]>::try_from(bytes)) {
-            (Some(Logical::Uuid), Ok(uuid)) => quote(&Guid(uuid).to_string(), &mut self.out),
+            (Some(Logical::Uuid), Ok(uuid)) => quote(&Uuid::from_bytes(uuid).to_string(), &mut self.out),
             (Some(Logical::Decimal(decimal)), _) => match decimal.text(bytes) {
                 Some(text) => quote(&text, &mut self.out),
                 // As a number, it would be refused when it is encoded again.

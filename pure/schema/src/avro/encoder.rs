@@ -6,7 +6,7 @@ use super::document::{Json, Member, is_integer};
 use super::fault::{Excerpt, Fault, fault};
 use super::model::{Field, Kind, Logical, Primitive, Record, Schema, Type, TypeId};
 use super::validator::{descend, validate};
-use crate::frame::Guid;
+use crate::frame::parse_uuid;
 use crate::limits::DECODED_BYTES_MAX;
 
 /// Defaults that have defaults, and unions of records that differ only deep inside, can take exponential time.
@@ -278,8 +278,8 @@ impl Encoder<'_> {
         match (target.logical.filter(|_| !self.is_default), json) {
             (Some(Logical::Decimal(decimal)), _) => self.decimal(target, decimal, json),
             (Some(Logical::Uuid), Json::String(text)) => {
-                let uuid = Guid::parse(text).ok_or_else(|| fault!("expected a UUID, found {}", describe(json)))?;
-                Ok((uuid.0.to_vec(), Fit::exact_if(uuid.to_string() == *text)))
+                let uuid = parse_uuid(text).ok_or_else(|| fault!("expected a UUID, found {}", describe(json)))?;
+                Ok((uuid.into_bytes().to_vec(), Fit::exact_if(uuid.to_string() == *text)))
             }
             (_, Json::String(text)) => Ok((code_points(text)?, Fit::Exact)),
             _ => Err(mismatch(target, json)),

@@ -6,7 +6,7 @@ use crate::reply::{Outcome, Reply};
 use crate::schemas::converter::Converter;
 use crate::schemas::{client, failed};
 use operations::schemas::diff::{self, Change, Line};
-use operations::schemas::{Definition, Guid, SchemaId, Version};
+use operations::schemas::{Definition, SchemaId, Version, parse_uuid};
 use operations::session::all;
 use serde_json::{Value, json};
 
@@ -62,7 +62,7 @@ pub async fn describe(call: &Call) -> Outcome {
 pub async fn schema(call: &Call) -> Outcome {
     let (client, subject) = (client(call)?, call.params.optional_text("subject")?);
     let id = call.params.text("id")?;
-    let id = id.parse().ok().map(SchemaId::Id).or_else(|| Guid::parse(id).map(SchemaId::Guid));
+    let id = id.parse().ok().map(SchemaId::Id).or_else(|| parse_uuid(id).map(SchemaId::Guid));
     let id = id.ok_or_else(|| ApiError::invalid("`id` must be an integer or a GUID"))?;
     let found = client.schema(id, subject).await.map_err(failed(format!("reading schema {id}")))?;
     // Not every registry has this call.

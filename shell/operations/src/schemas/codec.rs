@@ -233,7 +233,7 @@ impl Encoder {
         let body = self.schema.encode(json, message)?;
         Ok(match self.id {
             SchemaId::Id(id) => frame::join(id, &body),
-            SchemaId::Guid(guid) => [&[1][..], &guid.0, &body].concat(),
+            SchemaId::Guid(guid) => [&[1][..], guid.as_bytes(), &body].concat(),
         })
     }
 

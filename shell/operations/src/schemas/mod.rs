@@ -27,7 +27,7 @@ pub use model::{
     COMPATIBILITY_LEVELS, Definition, Found, MODES, Reference, Setting, SubjectVersion, Verdict, Version, VersionName,
 };
 pub use references::in_context_of;
-pub use schema::frame::{Guid, SchemaId};
+pub use schema::frame::{SchemaId, parse_uuid};
 pub use schema::{Format, Schema, limits};
 pub use settings::{Settings, URL_PROPERTY, is_registry_property};
 pub use transport::{LocalFuture, Request, Response, Transport};

@@ -4,7 +4,7 @@ use super::error::*;
 use crate::subject::{DEFAULT_CONTEXT, Subject};
 use axum::http;
 use percent_encoding::percent_decode_str;
-use schema::frame::{Guid, SchemaId};
+use schema::frame::{SchemaId, Uuid, parse_uuid};
 use serde::de::DeserializeOwned;
 use vltava_client::Bytes;
 
@@ -27,7 +27,7 @@ pub enum Route {
     SchemaText(SchemaId),
     SubjectsOfId(i32),
     VersionsOfId(i32),
-    IdsOfGuid(Guid),
+    IdsOfGuid(Uuid),
     Schemas,
     Subjects,
     Versions(Subject),
@@ -155,7 +155,7 @@ fn route(method: &str, path: &[&str], context: &str) -> Result<Route, ApiError> 
     let subject = |name: &str| Subject::within(context, name);
     let no_schema = |id: &str| ApiError::new(SCHEMA_NOT_FOUND, format!("Schema {id} not found"));
     let id = |text: &str| text.parse::<i32>().map_err(|_| no_schema(text));
-    let guid = |text: &str| Guid::parse(text).ok_or_else(|| no_schema(text));
+    let guid = |text: &str| parse_uuid(text).ok_or_else(|| no_schema(text));
     let scope = |rest: &[&str]| subject(rest.first().unwrap_or(&""));
     Ok(match (if method == "HEAD" { "GET" } else { method }, path) {
         ("GET" | "POST", []) => Route::Root,

@@ -6,7 +6,7 @@ use crate::Action;
 use crate::catalog::{Place, Version};
 use crate::subject::{DEFAULT_CONTEXT, Subject};
 use schema::Format;
-use schema::frame::{Guid, SchemaId};
+use schema::frame::{SchemaId, Uuid};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 
@@ -69,7 +69,7 @@ impl<'a> Call<'a> {
         Ok(places.map(|(place, _)| json!({ "subject": place.0.as_str(), "version": place.1 })).collect())
     }
 
-    pub(super) fn ids_of_guid(&self, guid: Guid) -> Reply {
+    pub(super) fn ids_of_guid(&self, guid: Uuid) -> Reply {
         let uses = self.catalog.uses(SchemaId::Guid(guid)).filter(|(place, _)| self.may_read(&place.0));
         let ids = BTreeSet::from_iter(uses.map(|(place, version)| (place.0.context(), version.id)));
         Ok(ids.into_iter().map(|(context, id)| json!({ "context": context, "id": id })).collect())

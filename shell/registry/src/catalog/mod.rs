@@ -17,7 +17,7 @@ pub use stored::{Reference, Stored};
 use crate::records::{Checkpoint, Key};
 use crate::subject::{DEFAULT_CONTEXT, Subject};
 use imbl::{OrdMap, OrdSet};
-use schema::frame::{Guid, SchemaId};
+use schema::frame::{SchemaId, Uuid};
 use serde_json::Value;
 use std::sync::Arc;
 
@@ -27,7 +27,7 @@ pub type Place = (Subject, i32);
 #[derive(Clone, Debug)]
 pub struct Version {
     pub id: i32,
-    pub guid: Guid,
+    pub guid: Uuid,
     pub stored: Arc<Stored>,
     /// After a soft deletion, the id still has its schema.
     pub is_deleted: bool,
@@ -38,7 +38,7 @@ pub struct Version {
 pub struct Catalog {
     versions: OrdMap<Place, Version>,
     by_id: OrdSet<(i32, Place)>,
-    by_guid: OrdSet<(Guid, Place)>,
+    by_guid: OrdSet<(Uuid, Place)>,
     /// Each referenced version, with a version that refers to it.
     referrers: OrdSet<(Place, Place)>,
     configs: OrdMap<Subject, Packed<Config>>,

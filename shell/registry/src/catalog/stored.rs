@@ -5,7 +5,7 @@ use super::contract::{Metadata, RuleSet};
 use crate::subject::Subject;
 use md5::{Digest, Md5};
 use schema::Format;
-use schema::frame::Guid;
+use schema::frame::Uuid;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
 
@@ -54,7 +54,7 @@ impl Stored {
     }
 
     /// Confluent's hash, so that records with a GUID stay readable after a migration.
-    pub(crate) fn guid(&self) -> Guid {
+    pub(crate) fn guid(&self) -> Uuid {
         let mut hash = Md5::new();
         hash.update(&self.text);
         for reference in &self.references {
@@ -64,7 +64,7 @@ impl Stored {
         }
         self.metadata().iter().for_each(|metadata| metadata.hash(&mut hash));
         self.rule_set().iter().for_each(|rule_set| rule_set.hash(&mut hash));
-        Guid(hash.finalize().into())
+        Uuid::from_bytes(hash.finalize().into())
     }
 
     /// Its fields in responses and in `_schemas`.

@@ -10,7 +10,7 @@ use crate::Catalog;
 use crate::catalog::{Place, Version};
 use crate::records::parse_version;
 use crate::subject::Subject;
-use schema::frame::Guid;
+use schema::frame::{Uuid, parse_uuid};
 use serde::Deserialize;
 use serde_json::{Map, Value};
 use std::cell::Cell;
@@ -65,7 +65,7 @@ impl SourceVersion {
             serde_json::from_str(json).map_err(|error| format!("the source returned an invalid version: {error}"))?;
         let mut version = parse_version(&subject, json.as_bytes(), 0)
             .map_err(|why| format!("cannot read version {number} of '{subject}': {why}"))?;
-        version.guid = guid.as_deref().and_then(Guid::parse).unwrap_or(version.guid);
+        version.guid = guid.as_deref().and_then(parse_uuid).unwrap_or(version.guid);
         Ok(SourceVersion { place: (subject, number), version, is_deleted: deleted })
     }
 
@@ -93,7 +93,7 @@ impl SourceVersion {
 
 impl Destination {
     /// The ids and GUIDs of the versions in a topic's key and value subjects.
-    pub fn ids_of(&self, topic: &str) -> impl Iterator<Item = (i32, Guid)> {
+    pub fn ids_of(&self, topic: &str) -> impl Iterator<Item = (i32, Uuid)> {
         let subjects = ["key", "value"].map(|part| Subject::new(&format!("{topic}-{part}")));
         subjects.into_iter().flat_map(|subject| self.catalog.versions(&subject)).map(|(_, it)| (it.id, it.guid))
     }

@@ -86,7 +86,9 @@ impl SchemaCopier {
         Box::pin(async move {
             let destination = registry.destination().await?;
             let of_topic = |topic: &String| {
-                let ids = destination.ids_of(topic).flat_map(|(id, guid)| [SchemaId::Id(id), SchemaId::Guid(guid.0)]);
+                let ids = destination
+                    .ids_of(topic)
+                    .flat_map(|(id, guid)| [SchemaId::Id(id), SchemaId::Guid(guid.into_bytes())]);
                 (topic.clone(), ids.collect())
             };
             Ok(topics.iter().map(of_topic).collect())
