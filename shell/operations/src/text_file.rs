@@ -27,11 +27,12 @@ pub fn read(path: &Path, bytes_max: u64) -> Result<String, String> {
 
 /// Decodes UTF-8 or UTF-16, without a byte-order mark and with `\n` line endings.
 fn text(bytes: &[u8]) -> Result<String, String> {
+    let invalid_utf16 = |_| "the file is binary or invalid UTF-16: save it as UTF-8".to_owned();
     let text = match bytes {
         [b'O', b'b', b'j', 1, ..] => return Err("this is an Avro data file: use its schema, an .avsc file".to_owned()),
         // Every schema or manifest starts with an ASCII character.
-        [0xff, 0xfe, ..] | [1..=0x7f, 0, ..] => utf16(bytes, u16::from_le_bytes)?,
-        [0xfe, 0xff, ..] | [0, 1..=0x7f, ..] => utf16(bytes, u16::from_be_bytes)?,
+        [0xff, 0xfe, ..] | [1..=0x7f, 0, ..] => String::from_utf16le(bytes).map_err(invalid_utf16)?,
+        [0xfe, 0xff, ..] | [0, 1..=0x7f, ..] => String::from_utf16be(bytes).map_err(invalid_utf16)?,
         _ => String::from_utf8(bytes.to_vec()).map_err(|error| {
             let line = 1 + bytes[..error.utf8_error().valid_up_to()].iter().filter(|byte| **byte == b'\n').count();
             format!("line {line} is not UTF-8: save the file as UTF-8")
@@ -43,12 +44,6 @@ fn text(bytes: &[u8]) -> Result<String, String> {
         _ if text.contains('\0') => Err("the file is UTF-32 or binary: save it as UTF-8".to_owned()),
         _ => Ok(text),
     }
-}
-
-fn utf16(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> Result<String, String> {
-    let (pairs, odd) = bytes.as_chunks();
-    let text = String::from_utf16(&pairs.iter().copied().map(unit).collect::<Vec<_>>()).ok().filter(|_| odd.is_empty());
-    text.ok_or_else(|| "the file is binary or invalid UTF-16: save it as UTF-8".to_owned())
 }
 
 /// The format of a schema. `option` is how the user can name another, such as `--format`.

@@ -4,8 +4,9 @@
 //! unchanged, because it may be the output of `vltava consume`.
 
 use super::csv::{CsvOptions, JsonLines};
+use encoding_rs::{Encoding, UTF_16BE, UTF_16LE};
+use encoding_rs_io::DecodeReaderBytesBuilder;
 use memchr::memmem::FinderRev;
-use std::collections::VecDeque;
 use std::fs::File;
 use std::io::{Cursor, ErrorKind, IsTerminal, Read, Seek};
 use std::os::fd::AsFd;
@@ -184,10 +185,15 @@ fn plain_text(input: File) -> std::io::Result<(Box<dyn Read + Send>, bool)> {
     let from = |place: usize| Cursor::new(head[place..].to_vec()).chain(input);
     Ok(match head[..] {
         [0xef, 0xbb, 0xbf] => (Box::new(from(3)), false),
-        [0xff, 0xfe, ..] => (Box::new(Utf16::new(from(2), u16::from_le_bytes)), true),
-        [0xfe, 0xff, ..] => (Box::new(Utf16::new(from(2), u16::from_be_bytes)), true),
+        [0xff, 0xfe, ..] => (Box::new(decoded(from(0), UTF_16LE)), true),
+        [0xfe, 0xff, ..] => (Box::new(decoded(from(0), UTF_16BE)), true),
         _ => (Box::new(from(0)), false),
     })
+}
+
+/// Converts a stream to UTF-8, without its byte-order mark. Invalid input becomes U+FFFD.
+fn decoded(input: impl Read, encoding: &'static Encoding) -> impl Read {
+    DecodeReaderBytesBuilder::new().encoding(Some(encoding)).build(input)
 }
 
 /// Converts the line ends of a text that begins with only carriage returns, as some spreadsheets on macOS save it.
@@ -216,50 +222,6 @@ impl<R: Read> Read for CarriageReturns<R> {
     }
 }
 
-/// Converts UTF-16, which Windows programs save as "Unicode", to UTF-8.
-struct Utf16<R> {
-    input: R,
-    unit: fn([u8; 2]) -> u16,
-    /// The bytes of an incomplete character.
-    begun: Vec<u8>,
-    /// The decoded UTF-8 that has not been read.
-    text: VecDeque<u8>,
-}
-
-impl<R: Read> Utf16<R> {
-    fn new(input: R, unit: fn([u8; 2]) -> u16) -> Utf16<R> {
-        Utf16 { input, unit, begun: Vec::new(), text: VecDeque::new() }
-    }
-
-    /// Decodes the complete characters and, at the end of the input, also an unpaired surrogate.
-    fn translate(&mut self, is_end: bool) {
-        let (pairs, odd) = self.begun.as_chunks::<2>();
-        let mut units: Vec<u16> = pairs.iter().map(|pair| (self.unit)(*pair)).collect();
-        let mut begun = odd.to_vec();
-        if !is_end && units.last().is_some_and(|unit| (0xd800..0xdc00).contains(unit)) {
-            units.pop();
-            begun.splice(..0, pairs.last().copied().into_iter().flatten());
-        }
-        self.text = String::from_utf16_lossy(&units).into_bytes().into();
-        self.begun = begun;
-    }
-}
-
-impl<R: Read> Read for Utf16<R> {
-    fn read(&mut self, out: &mut [u8]) -> std::io::Result<usize> {
-        while self.text.is_empty() {
-            let mut bytes = [0; 16 << 10];
-            let count = self.input.read(&mut bytes)?;
-            self.begun.extend_from_slice(&bytes[..count]);
-            self.translate(count == 0);
-            if count == 0 && self.text.is_empty() {
-                return Ok(0);
-            }
-        }
-        self.text.read(out)
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -281,18 +243,13 @@ mod tests {
     fn utf16_is_decoded_across_split_reads() {
         let text = "Vltava\r\nČertovka 🌊\n";
         let bytes = |put: fn(u16) -> [u8; 2]| text.encode_utf16().flat_map(put).collect::<Vec<u8>>();
-        for (bytes, unit) in [
-            (bytes(u16::to_le_bytes), u16::from_le_bytes as fn([u8; 2]) -> u16),
-            (bytes(u16::to_be_bytes), u16::from_be_bytes),
-        ] {
+        for (bytes, encoding) in [(bytes(u16::to_le_bytes), UTF_16LE), (bytes(u16::to_be_bytes), UTF_16BE)] {
             let mut read = String::new();
-            Utf16::new(ByteByByte(bytes), unit).read_to_string(&mut read).expect("it is UTF-8");
+            decoded(ByteByByte(bytes), encoding).read_to_string(&mut read).expect("it is UTF-8");
             assert_eq!(read, text);
         }
         let mut half = Vec::new();
-        Utf16::new(ByteByByte(vec![b'a', 0, 0x3c, 0xd8, b'x']), u16::from_le_bytes)
-            .read_to_end(&mut half)
-            .expect("it ends");
+        decoded(ByteByByte(vec![b'a', 0, 0x3c, 0xd8, b'x']), UTF_16LE).read_to_end(&mut half).expect("it ends");
         assert_eq!(half, "a\u{fffd}".as_bytes(), "truncation is indicated");
     }
 }
