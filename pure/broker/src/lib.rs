@@ -13,7 +13,6 @@ mod balancer;
 mod boot;
 mod checkpoints;
 mod clock_check;
-mod compat;
 mod conditions;
 mod context;
 mod coordinators;
@@ -44,8 +43,6 @@ pub use boot::{
     BootError, Start, between_brokers, configured_budget_bytes, controller_listener, copied_metadata, is_new,
     metadata_in_zookeeper, origin, stored_metadata, stored_settings,
 };
-#[doc(hidden)]
-pub use compat::*;
 pub use interface::audit::{AuditAction, AuditEvent, Details as AuditDetails, Field as AuditField, LOG as AUDIT_LOG};
 pub use interface::diagnostics::Diagnostics;
 pub use interface::inbox::Inbox;

@@ -4,7 +4,6 @@
 mod arrivals;
 pub mod checkpoint;
 mod cleaner;
-mod compat;
 mod config;
 mod discard;
 mod disk;
@@ -26,8 +25,6 @@ mod write;
 
 pub use arrivals::{Arrival, Arrivals};
 pub use cleaner::{CleanJob, CleanMemory, CleanProgress, Cleaned, Compaction};
-#[expect(deprecated, reason = "it stays exported for existing callers")]
-pub use compat::DELETED_FOLDER;
 pub use config::{Cleanup, Config, RemoteConfig};
 pub use discard::{Discard, Reason, Resume, Span};
 pub use disk::dyn_disk::{DynDisk, DynFile};

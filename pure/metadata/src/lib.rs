@@ -54,7 +54,7 @@ pub use generated::{
     TopicRecord, UserScramCredentialRecord, register_broker_record, register_controller_record,
 };
 pub use group_protocol::GroupProtocol;
-pub use image::{Broker, Endpoint, GIVEN_UP, Image, Inconsistent, LOST, Leadership, MISSING, Partition, Topic};
+pub use image::{Broker, Endpoint, GIVEN_UP, Image, Inconsistent, LOST, MISSING, Partition, Topic};
 pub use metadata_version::MetadataVersion;
 pub use mixed_cluster::KafkaRelease;
 pub use record_version::wire_version;

@@ -41,12 +41,6 @@ impl DelegationTokenRecord {
     pub fn has_expired(&self, now: i64) -> bool {
         self.expiration_timestamp < now || self.max_timestamp < now
     }
-
-    #[deprecated(note = "renamed to `has_expired`")]
-    #[must_use]
-    pub fn has_ended(&self, now: i64) -> bool {
-        self.has_expired(now)
-    }
 }
 
 impl Users {

@@ -30,12 +30,6 @@ impl Codec {
             Codec::Zstd => cfg!(feature = "zstd"),
         }
     }
-
-    #[deprecated(note = "renamed to `is_enabled`")]
-    #[must_use]
-    pub const fn is_built(self) -> bool {
-        self.is_enabled()
-    }
 }
 
 pub(crate) const MEMORY: &str = "writing to memory does not fail";

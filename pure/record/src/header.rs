@@ -198,11 +198,6 @@ impl Header {
         Ok((header, body))
     }
 
-    #[deprecated(note = "renamed to `parse_lenient`")]
-    pub fn glance(bytes: &[u8]) -> Result<Header, Invalid> {
-        Self::parse_lenient(bytes)
-    }
-
     fn view(head: &[u8; HEADER_BYTES]) -> Header {
         Header {
             base_offset: Offset(i64::from_be_bytes(field(head, at::BASE_OFFSET))),

@@ -8,7 +8,6 @@
 //! commits below `min.insync.replicas` (KIP-966).
 
 mod append;
-mod compat;
 mod follower;
 mod isr_shrink_expand;
 mod lag;

@@ -20,16 +20,6 @@ pub use server::{
 };
 pub use ssl_principal_rules::SslPrincipalRules;
 
-// The released name of the trait. A re-export cannot be deprecated.
-pub use CredentialStore as Directory;
-
-#[deprecated(note = "renamed to `ServerExchange`")]
-pub type Login = ServerExchange;
-#[deprecated(note = "renamed to `AuthenticationFailure`")]
-pub type Refusal = AuthenticationFailure;
-#[deprecated(note = "renamed to `SslPrincipalRules`")]
-pub type Names = SslPrincipalRules;
-
 /// `sasl.mechanism`
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum SaslMechanism {

@@ -70,10 +70,3 @@ pub const RATE_SAMPLES_MAX: i64 = 10_000;
 pub const METADATA_OBSERVERS_MAX: usize = 10_000;
 /// The maximum number of metadata log fetches that wait for new data.
 pub const METADATA_FETCHES_PARKED_MAX: usize = 20_000;
-
-#[deprecated(note = "renamed to `LARGE_REQUEST_OPS`")]
-pub const LARGE_CALL_WORKS: usize = LARGE_REQUEST_OPS;
-#[deprecated(note = "renamed to `LARGE_REQUEST_OPS_PER_SHARD_MAX`")]
-pub const LARGE_CALL_WORKS_PER_SHARD_MAX: usize = LARGE_REQUEST_OPS_PER_SHARD_MAX;
-#[deprecated(note = "renamed to `CACHED_AUTHORIZATIONS_MAX`")]
-pub const VERDICTS_MAX: usize = CACHED_AUTHORIZATIONS_MAX;

@@ -73,19 +73,6 @@ crate::named_enum! {
     }
 }
 
-impl Pool {
-    #[deprecated(note = "merged into `Requests`")]
-    #[expect(non_upper_case_globals, reason = "it was a variant")]
-    pub const SmallRequests: Pool = Pool::Requests;
-
-    /// Its [`Budget::portion`], in percent of the budget.
-    #[deprecated(note = "pools share the budget; see `Budget::max`")]
-    #[must_use]
-    pub const fn percent(self) -> usize {
-        400 / MINIMUM_DIVISOR
-    }
-}
-
 /// The limits and the use of all pools.
 #[derive(Debug)]
 pub struct Budget {

@@ -49,9 +49,3 @@ pub use state::ZooKeeperLog;
 pub use znodes::{
     EPOCH, LOG, MARK, NODE_BYTES_MAX, REQUIRED_ZNODES, SNAPSHOTS, ZNODE_BYTES_MAX, begin_after, begin_with,
 };
-
-// Released names. As type aliases they could be deprecated, but their variants could not be imported.
-pub use {MirrorChange as Shown, Response as Answer};
-
-#[deprecated(note = "renamed to `REQUIRED_ZNODES`")]
-pub const FOLDERS: [(&str, &str); 18] = REQUIRED_ZNODES;

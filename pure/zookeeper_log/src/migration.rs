@@ -72,12 +72,6 @@ impl ZooKeeperLog {
         self.has_ended && self.is_admitted()
     }
 
-    #[deprecated(note = "renamed to `can_migrate_back`")]
-    #[must_use]
-    pub fn may_come_back(&self) -> bool {
-        self.can_migrate_back()
-    }
-
     /// Resumes the log after a migration back. This node has all records up to `id`, which others cannot read here
     /// until a snapshot is written. The next controller epoch will be above `epoch_floor`.
     pub fn resume(&mut self, id: SnapshotId, epoch_floor: LeaderEpoch) {
@@ -93,10 +87,5 @@ impl ZooKeeperLog {
     pub fn report_leader_again(&mut self) {
         self.election.reported = None;
         self.send(Purpose::Controller);
-    }
-
-    #[deprecated(note = "renamed to `report_leader_again`")]
-    pub fn tell_leader_again(&mut self) {
-        self.report_leader_again()
     }
 }

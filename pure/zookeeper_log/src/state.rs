@@ -111,12 +111,6 @@ impl ZooKeeperLog {
     pub fn is_complete(&self) -> bool {
         self.snapshot.map_or(Offset::ZERO, |snapshot| snapshot.id.end_offset) >= self.resumed
     }
-
-    #[deprecated(note = "renamed to `is_complete`")]
-    #[must_use]
-    pub fn is_whole(&self) -> bool {
-        self.is_complete()
-    }
 }
 
 #[derive(Default)]

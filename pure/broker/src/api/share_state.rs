@@ -92,7 +92,7 @@ handler! {
 
 handler! {
     start_delete(DeleteShareGroupStateRequest) -> delete::{DeleteShareGroupStateResponse, DeleteStateResult},
-    |data| tagged(&data.unknown_tagged_fields, GROUP_EPOCH_TAG).map(i32::from_be_bytes).map_or(Op::Delete, Op::DeleteUpTo)
+    |data| Op::Delete(tagged(&data.unknown_tagged_fields, GROUP_EPOCH_TAG).map(i32::from_be_bytes))
 }
 
 handler! {

@@ -2,7 +2,6 @@
 
 /// What only the shell knows, as text. It must contain no secret and no record.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Diagnostics {
     pub version: String,
     /// A line for each health issue.

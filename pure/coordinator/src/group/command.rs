@@ -378,6 +378,3 @@ impl Reply {
         }
     }
 }
-
-#[deprecated(note = "renamed to `LeavingMember`")]
-pub type Leaver = LeavingMember;

@@ -99,10 +99,8 @@ pub enum Op {
     Read { leader_epoch: LeaderEpoch },
     /// Merges the batches into the state. [`UNINITIALIZED_OFFSET`] keeps the start offset.
     Write(State),
-    /// Deletes the state, whatever its state epoch. Kafka's deletions name none.
-    Delete,
-    /// Deletes the state, unless its state epoch is above this one.
-    DeleteUpTo(i32),
+    /// Deletes the state, unless its state epoch is above this one. Kafka sends none.
+    Delete(Option<i32>),
     /// Returns the state without its batches.
     Summarize,
 }

@@ -38,7 +38,7 @@ impl Coordinator {
             (Op::Read { leader_epoch }, Some(entry)) => Ok(self.read(now, key, entry, leader_epoch)),
             (Op::Write(delta), Some(entry)) => Ok((None, Some(self.write(now, key, entry, delta)?))),
             (Op::Read { .. } | Op::Write(_), None) => unreachable!("check_epochs rejects these"),
-            (Op::Delete | Op::DeleteUpTo(_), _) => Ok((None, entry.map(|_| records::tombstone(key)))),
+            (Op::Delete(_), _) => Ok((None, entry.map(|_| records::tombstone(key)))),
             (Op::Summarize, Some(entry)) => Ok((Some(State { batches: Vec::new(), ..*entry.state() }), None)),
             (Op::Summarize, None) => Ok((Some(initial_state(0, UNINITIALIZED_OFFSET)), None)),
         }
@@ -142,10 +142,10 @@ fn check_epochs(entry: Option<&Entry>, op: &Op) -> Result<(), Failure> {
             // A higher epoch is stale too: it belongs to a deleted group with the same id.
             check_state(delta.state_epoch, delta.state_epoch != entry.state().state_epoch)
         }
-        (Op::Initialize { state_epoch, .. } | Op::DeleteUpTo(state_epoch), Some(entry)) => {
+        (Op::Initialize { state_epoch, .. } | Op::Delete(Some(state_epoch)), Some(entry)) => {
             check_state(*state_epoch, *state_epoch < entry.state().state_epoch)
         }
-        (Op::Initialize { .. } | Op::DeleteUpTo(_), None) | (Op::Delete | Op::Summarize, _) => Ok(()),
+        (Op::Initialize { .. }, None) | (Op::Delete(_) | Op::Summarize, _) => Ok(()),
     }
 }
 

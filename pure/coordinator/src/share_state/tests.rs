@@ -149,7 +149,7 @@ fn check(script: &str, expected: Expect) {
                     extension: Extension::default(),
                 })
             }
-            "delete" => Op::DeleteUpTo(state_epoch),
+            "delete" => Op::Delete(Some(state_epoch)),
             "summary" => Op::Summarize,
             other => {
                 match other {
@@ -424,7 +424,7 @@ fn random_requests_match_a_model_and_survive_pruning() {
                     models.insert(key, (start, BTreeMap::new()));
                 }
                 (1, _) => {
-                    fixture.call(&key, Op::Delete).unwrap();
+                    fixture.call(&key, Op::Delete(None)).unwrap();
                     models.remove(&key);
                 }
                 (2, _) => fixture.reload(),

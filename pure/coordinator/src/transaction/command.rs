@@ -157,6 +157,3 @@ impl Reply {
 
 /// The last epoch that a producer can use. The one above it is reserved for fencing that producer.
 pub(super) const EPOCH_MAX: ProducerEpoch = ProducerEpoch(i16::MAX - 1);
-
-#[deprecated(note = "renamed to `NamedPartition`")]
-pub type Place = NamedPartition;

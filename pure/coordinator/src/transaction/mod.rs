@@ -36,8 +36,6 @@ mod tests;
 
 pub use crate::machine::{Corrupt, Note, Producer, Record, Token};
 pub use admin::Counts;
-#[expect(deprecated, reason = "the released name")]
-pub use command::Place;
 pub use command::{Command, NamedPartition, Reply};
 pub use config::Config;
 pub use state::State;
@@ -78,9 +76,6 @@ pub struct MarkerRequest {
     pub bumped_epoch: bool,
     pub partitions: BTreeSet<NamedPartition>,
 }
-
-#[deprecated(note = "renamed to `MarkerRequest`")]
-pub type Marking = MarkerRequest;
 
 /// An in-memory change to revert if the decision's records cannot be appended.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -41,7 +41,6 @@ use types::{ErrorCode, Instant, LeaderEpoch, Now, Offset};
 
 /// The records to remove.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Span {
     /// Those below the offset, which becomes the log start offset. Their segments are deleted at a later tick.
     Before(Offset),
@@ -53,7 +52,6 @@ pub enum Span {
 
 /// Why records are removed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Reason {
     /// `retention.ms` or `retention.bytes`.
     Retention,
@@ -135,11 +133,6 @@ impl fmt::Display for Reason {
 #[derive(Debug)]
 pub(crate) struct Permit {
     quarantines: bool,
-}
-
-impl Permit {
-    /// For the deprecated methods, which take no reason.
-    const UNCHECKED: Permit = Permit { quarantines: false };
 }
 
 types::with_defaults! {
@@ -341,25 +334,5 @@ impl<D: Disk> Log<D> {
     /// The permit for segments whose records are all below the log start offset, and so were discarded before.
     pub(crate) fn permit_below_start(&self, end: Offset) -> Option<Permit> {
         (end <= self.start).then_some(Permit { quarantines: false })
-    }
-
-    #[deprecated(note = "use `discard` with `Span::Before`, which checks and records the reason")]
-    pub fn set_start_offset(&mut self, start: Offset) {
-        self.remove(Now::default(), Span::Before(start), &Permit::UNCHECKED).expect("it changes no file");
-    }
-
-    #[deprecated(note = "use `discard` with `Span::From`, which checks and records the reason")]
-    pub fn truncate_to(&mut self, now: Now, end: Offset) -> Result<(), Error> {
-        self.remove(now, Span::From(end), &Permit::UNCHECKED)
-    }
-
-    #[deprecated(note = "use `discard` with `Span::All`, which checks and records the reason")]
-    pub fn truncate_fully_and_start_at(&mut self, now: Now, start: Offset) -> Result<(), Error> {
-        self.remove(now, Span::All { restart_at: start }, &Permit::UNCHECKED)
-    }
-
-    #[deprecated(note = "use `discard_and_resume`, which checks and records the reason")]
-    pub fn resume(&mut self, now: Now, resume: &Resume<'_>) -> Result<(), Error> {
-        self.restart_behind(now, resume, &Permit::UNCHECKED)
     }
 }

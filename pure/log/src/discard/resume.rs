@@ -23,13 +23,9 @@ impl<D: Disk> Log<D> {
     /// Discards all local records. A failure or crash leaves an empty log at `start`, never one that starts at `end`.
     pub fn discard_and_resume(&mut self, now: Now, resume: &Resume<'_>, reason: Reason) -> Result<(), Error> {
         let permit = self.authorize(now, Span::All { restart_at: resume.end.max(resume.start) }, reason)?;
-        self.restart_behind(now, resume, &permit)
-    }
-
-    pub(super) fn restart_behind(&mut self, now: Now, resume: &Resume<'_>, permit: &Permit) -> Result<(), Error> {
         let Resume { start, end, .. } = *resume;
         self.evict_all_chunks();
-        self.truncate_fully(now, start, permit)?;
+        self.truncate_fully(now, start, &permit)?;
         if end <= start {
             return Ok(());
         }

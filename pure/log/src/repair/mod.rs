@@ -51,8 +51,6 @@ mod stored_epochs;
 mod survey;
 pub(crate) mod walk;
 
-#[expect(deprecated, reason = "it stays exported for existing callers")]
-pub use crate::compat::SegmentFingerprints;
 pub use hole::{Anchor, Patch};
 pub use neighbors::Neighbors;
 pub use rewrite::Ending;

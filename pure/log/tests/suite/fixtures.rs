@@ -5,7 +5,7 @@
 use expect_test::{Expect, expect};
 use log::{
     Admission, Config, Disk, DiskFile, Error, ErrorKind, Fault, Identity, Log, MemoryDisk, Open, Operation, Origin,
-    Range, Recovery, Trust,
+    Range, Reason, Recovery, Span, Trust,
 };
 use record::{Builder, EndTransaction, Rules, Template};
 use std::fmt::Write;
@@ -260,7 +260,7 @@ fn retention_deletes_whole_segments_after_a_delay() {
     writeln!(out, "by size\n{}", world.files()).unwrap();
     world.clock += 100;
     world.tick();
-    world.log.set_start_offset(Offset(6));
+    world.log.discard(Now::default(), Span::Before(Offset(6)), Reason::Move).unwrap();
     world.tick();
     world.clock += 100;
     world.tick();
@@ -340,7 +340,7 @@ fn the_recovery_point_passes_an_unsynced_segment_only_once_its_deletion_is_durab
         }
         world.disk.sync_folder("").unwrap();
         world.disk.sync_folder("t-0").unwrap();
-        world.log.set_start_offset(Offset(2));
+        world.log.discard(Now::default(), Span::Before(Offset(2)), Reason::Move).unwrap();
         world.log.tick(world.now(), &mut Vec::new()).unwrap();
         let first = "t-0/00000000000000000000.log";
         assert!(!world.disk.exists(first));
@@ -579,7 +579,7 @@ fn an_append_to_a_full_disk_leaves_the_log_unchanged() {
     }
     let range = Range { from: Offset(11), upper: world.log.end_offset(), max_bytes: 1 << 20, min_one_batch: true };
     writeln!(out, "read {}", world.log.read(&range).unwrap().unwrap().length).unwrap();
-    world.log.set_start_offset(Offset(5));
+    world.log.discard(Now::default(), Span::Before(Offset(5)), Reason::Move).unwrap();
     world.tick();
     world.clock += 100_000;
     world.tick();
@@ -629,7 +629,7 @@ fn a_truncation_that_fails_half_way_leaves_no_hole() {
         };
         world.disk.inject(fault);
         let now = world.now();
-        let failed = world.log.truncate_to(now, Offset(1)).is_err();
+        let failed = world.log.discard(now, Span::From(Offset(1)), Reason::Move).is_err();
         world.disk.clear_faults();
         world.recover(Trust::Killed);
         let end = world.log.end_offset();

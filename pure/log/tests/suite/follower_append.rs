@@ -3,7 +3,8 @@
 #![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 use log::{
-    Config, Disk, DiskFile, ErrorKind, Fault, Identity, Log, MemoryDisk, Operation, Origin, Range, Recovery, Trust,
+    Config, Disk, DiskFile, ErrorKind, Fault, Identity, Log, MemoryDisk, Operation, Origin, Range, Reason, Recovery,
+    Span, Trust,
 };
 use record::{Builder, EndTransaction, Rules, Template};
 use std::sync::Arc;
@@ -290,7 +291,7 @@ fn an_empty_future_log_adopts_the_log_start_offset() {
     for (original_at, copy_at) in [(116, 125), (125, 116), (0, 9)] {
         let at = |disk, start| {
             let mut log = create(&MemoryDisk::new(disk), 1 << 20);
-            log.truncate_fully_and_start_at(now(1), Offset(start)).unwrap();
+            log.discard(now(1), Span::All { restart_at: Offset(start) }, Reason::Move).unwrap();
             log
         };
         let (original, mut copy) = (at(1, original_at), at(2, copy_at));
@@ -303,8 +304,8 @@ fn an_empty_future_log_adopts_the_log_start_offset() {
 fn a_fully_deleted_future_log_drops_a_divergent_epoch() {
     let mut original = leader_of(&[[1; 18].as_slice(), &[3]].concat());
     let mut copy = leader_of(&[[1; 10].as_slice(), &[2; 5]].concat());
-    original.set_start_offset(Offset(15));
-    copy.set_start_offset(Offset(15));
+    original.discard(Now::default(), Span::Before(Offset(15)), Reason::Move).unwrap();
+    copy.discard(Now::default(), Span::Before(Offset(15)), Reason::Move).unwrap();
     copy.agree_with(now(2), &original).unwrap();
     assert_eq!((copy.start_offset(), copy.end_offset(), copy.latest_epoch()), (Offset(15), Offset(15), None));
 }
@@ -313,7 +314,7 @@ fn a_fully_deleted_future_log_drops_a_divergent_epoch() {
 fn a_future_log_is_not_ready_until_its_start_offset_is_persisted() {
     let original = {
         let mut log = create(&MemoryDisk::new(1), 1 << 20);
-        log.truncate_fully_and_start_at(now(1), Offset(45)).unwrap();
+        log.discard(now(1), Span::All { restart_at: Offset(45) }, Reason::Move).unwrap();
         log
     };
     let disk = MemoryDisk::new(2);
@@ -340,7 +341,7 @@ fn epochs_cover_the_records_that_a_crash_restores() {
     let (end, known) =
         (log.end_offset(), (0..12).map(|epoch| log.epoch_end_offset(LeaderEpoch(epoch))).collect::<Vec<_>>());
     log.set_high_watermark(end);
-    log.set_start_offset(end);
+    log.discard(Now::default(), Span::Before(end), Reason::Move).unwrap();
     log.tick(now(61), &mut Vec::new()).unwrap();
     let recovered = reopen(disk, 1400, Trust::Killed);
     assert!(
@@ -359,11 +360,11 @@ fn a_log_restarts_on_a_full_disk_and_resumes_when_space_is_freed() {
     let disk = MemoryDisk::new(1);
     disk.set_capacity_bytes(0);
     let mut log = create(&disk, 1 << 20);
-    log.truncate_fully_and_start_at(now(1), Offset(45)).unwrap();
+    log.discard(now(1), Span::All { restart_at: Offset(45) }, Reason::Move).unwrap();
     assert_eq!((log.start_offset(), log.end_offset()), (Offset(45), Offset(45)));
     // The leader's records from that offset.
     let mut leader = create(&MemoryDisk::new(2), 1 << 20);
-    leader.truncate_fully_and_start_at(now(1), Offset(45)).unwrap();
+    leader.discard(now(1), Span::All { restart_at: Offset(45) }, Reason::Move).unwrap();
     fill(&mut leader, &mut Rng::new(1));
     let records = all_bytes(&mut leader);
     let append = |log: &mut Log<MemoryDisk>| log.append_as_is(now(2), &records, &[]);

@@ -3,8 +3,8 @@
 #![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 use log::{
-    Cleanup, Config, Disk, DiskFile, Error, ErrorKind, Fault, Identity, Log, MemoryDisk, Operation, Range, Recovery,
-    Trust,
+    Cleanup, Config, Disk, DiskFile, Error, ErrorKind, Fault, Identity, Log, MemoryDisk, Operation, Range, Reason,
+    Recovery, Span, Trust,
 };
 use record::{Batches, Builder, EndTransaction, Template};
 use std::sync::Arc;
@@ -169,7 +169,7 @@ fn gaps_survive_recovery_replication_truncation_and_compaction() {
             } else {
                 let near = all[usize::try_from(rng.below(all.len() as u64)).unwrap()];
                 let end = (near - rng.below(3).cast_signed()).max(0);
-                log.truncate_to(NOW, Offset(end)).unwrap();
+                log.discard(NOW, Span::From(Offset(end)), Reason::Move).unwrap();
                 assert!(offsets(&mut log).iter().eq(all.iter().filter(|offset| **offset < end)), "seed {seed}");
                 replicate(&mut copy, &mut log);
             }
@@ -206,7 +206,7 @@ fn only_the_first_recovery_of_an_inherited_log_accepts_gaps() {
     directory.disk.lose_power();
     let mut log = directory.open(Trust::PowerLost);
     assert_eq!(offsets(&mut log), [0, 4, 8]);
-    log.truncate_to(NOW, Offset(5)).unwrap();
+    log.discard(NOW, Span::From(Offset(5)), Reason::Move).unwrap();
     directory.write(7, "log", &batches(&[7]));
     assert_eq!(offsets(&mut directory.open(Trust::PowerLost)), [0, 4]);
 }
@@ -419,7 +419,7 @@ fn a_truncated_abort_leaves_the_transaction_index() {
     log.append_as_is(NOW, &batch(transactional(0)), &[]).unwrap();
     log.stop().unwrap();
     log.append_as_is(NOW, &marker(1, false), &[]).unwrap();
-    log.truncate_to(NOW, Offset(1)).unwrap();
+    log.discard(NOW, Span::From(Offset(1)), Reason::Move).unwrap();
     log.append_as_is(NOW, &marker(1, true), &[]).unwrap();
     assert_eq!(log.aborted(Offset(0), Offset(2)).unwrap(), []);
 }
@@ -429,7 +429,7 @@ fn producer_state_matches_kafkas() {
     let directory = Directory::new(&[]);
     let mut log = directory.open(Trust::Stopped);
     log.append_as_is(NOW, &[batch(transactional(0)), batches(&[1])].concat(), &[]).unwrap();
-    log.set_start_offset(Offset(1));
+    log.discard(Now::default(), Span::Before(Offset(1)), Reason::Move).unwrap();
     assert_eq!(log.first_unstable_offset(), Some(Offset(1)), "never below the log start offset");
     log.append_as_is(NOW, &marker(2, true), &[]).unwrap();
     log.stop().unwrap();
@@ -460,7 +460,7 @@ fn retention_frees_a_disk_that_is_too_full_for_an_index_entry() {
         log.append_as_is(NOW, &batch(at(offset)), &[]).unwrap();
     }
     log.set_high_watermark(Offset(100));
-    log.set_start_offset(Offset(2));
+    log.discard(Now::default(), Span::Before(Offset(2)), Reason::Move).unwrap();
     let (operation, kind) = (Operation::Write, ErrorKind::Full);
     directory.disk.inject(Fault {
         operation,

@@ -1,6 +1,6 @@
 //! Tests of the partition log over an in-memory disk.
-
-#![expect(deprecated, reason = "the released methods remove records without a reason, as many tests need")]
+//!
+//! A test that needs an arbitrary truncation passes `Reason::Move`, which permits any removal and quarantines nothing.
 
 mod arrivals;
 mod compaction;

@@ -2,7 +2,7 @@
 
 #![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
 
-use log::{Config, Disk, Identity, Log, MemoryDisk, Origin, Producer, Recovery, Trust};
+use log::{Config, Disk, Identity, Log, MemoryDisk, Origin, Producer, Reason, Recovery, Span, Trust};
 use record::{Builder, Rules, Template};
 use std::sync::Arc;
 use types::{Instant, LeaderEpoch, Now, Offset, ProducerEpoch, ProducerId, Sequence, Timestamp, Uuid};
@@ -96,7 +96,7 @@ fn snapshots_are_written_by_jobs_and_never_outweigh_the_records() {
     // The snapshot at 112,000 is only in memory, and spares a truncation the files.
     subject.append(10, 10);
     subject.disk.rename("t-0/00000000000000084000.snapshot", "aside").unwrap();
-    subject.log.truncate_to(subject.now, Offset(112_005)).unwrap();
+    subject.log.discard(subject.now, Span::From(Offset(112_005)), Reason::Move).unwrap();
     assert_eq!(subject.log.producer_count(), 112_005);
     subject.disk.rename("aside", "t-0/00000000000000084000.snapshot").unwrap();
     subject.check_recovery(Trust::Killed);
@@ -115,7 +115,7 @@ fn a_snapshot_of_truncated_records_is_discarded() {
     subject.append(2000, 10);
     subject.log.seal(subject.now).unwrap();
     let job = subject.log.start_sealed_sync();
-    subject.log.truncate_to(subject.now, Offset(1990)).unwrap();
+    subject.log.discard(subject.now, Span::From(Offset(1990)), Reason::Move).unwrap();
     subject.append(20, 10);
     subject.log.sync_done(job.run()).unwrap();
     subject.tick_after(1000);
@@ -166,7 +166,7 @@ fn any_order_of_appends_rolls_truncations_and_jobs_recovers_the_same_producers()
                 2 | 3 => subject.log.seal(subject.now).unwrap(),
                 4 => {
                     let end = subject.log.end_offset().plus(-i64::try_from(count).unwrap());
-                    subject.log.truncate_to(subject.now, end).unwrap();
+                    subject.log.discard(subject.now, Span::From(end), Reason::Move).unwrap();
                 }
                 5 => subject.tick_after(1000),
                 _ => match running.take() {

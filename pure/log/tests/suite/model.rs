@@ -3,7 +3,7 @@
 #![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 use bytes::Bytes;
-use log::{Config, DiskFile, Identity, Log, MemoryDisk, Origin, Range, Recovery, Trust};
+use log::{Config, DiskFile, Identity, Log, MemoryDisk, Origin, Range, Reason, Recovery, Span, Trust};
 use proptest::prelude::*;
 use record::{Builder, Rules, Template};
 use std::sync::Arc;
@@ -152,7 +152,7 @@ impl World {
 
     fn truncate(&mut self, part: u8) {
         let end = self.log.end_offset().0 * i64::from(part) / 255;
-        self.log.truncate_to(self.now(), Offset(end)).unwrap();
+        self.log.discard(self.now(), Span::From(Offset(end)), Reason::Move).unwrap();
         self.model.retain(|entry| entry.batch_end <= end);
         assert_eq!(self.log.end_offset().0, self.model.last().map_or(0, |entry| entry.offset + 1));
         self.synced = self.synced.min(self.log.synced_offset().0);

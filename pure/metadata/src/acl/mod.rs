@@ -39,12 +39,5 @@ pub fn host_of(address: IpAddr) -> String {
     }
 }
 
-#[deprecated(note = "renamed to `WILDCARD_PRINCIPAL`")]
-pub const EVERYBODY: &str = WILDCARD_PRINCIPAL;
-#[deprecated(note = "renamed to `AccessRequest`")]
-pub type Question<'a> = AccessRequest<'a>;
-#[deprecated(note = "renamed to `AclIndex`")]
-pub type Rules = AclIndex;
-
 #[cfg(test)]
 mod tests;

@@ -7,7 +7,6 @@
 #[macro_use]
 pub mod setting;
 
-mod compat;
 mod consistency;
 mod definition;
 mod describe;

@@ -170,12 +170,6 @@ impl NewTopic {
     pub fn has_only_name(&self) -> bool {
         self.partitions == -1 && self.replication_factor == -1 && self.assignments.is_empty() && self.configs.is_empty()
     }
-
-    #[deprecated(note = "renamed to `has_only_name`")]
-    #[must_use]
-    pub fn is_shapeless(&self) -> bool {
-        self.has_only_name()
-    }
 }
 
 /// A topic by name or by id, never both.

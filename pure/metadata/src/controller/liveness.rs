@@ -59,11 +59,6 @@ impl Liveness {
         }
     }
 
-    #[deprecated(note = "renamed to `renew_local_session`")]
-    pub fn is_here(&mut self, broker: NodeId, now: Instant) {
-        self.renew_local_session(broker, now)
-    }
-
     /// Records a heartbeat before the controller handles it. `image` is the controller's.
     pub fn record_heartbeat(&mut self, image: &Image, heartbeat: &mut Heartbeat, now: Instant) {
         let id = heartbeat.broker;
@@ -82,11 +77,6 @@ impl Liveness {
             let session = self.sessions.get(&other.id);
             session.is_some_and(|session| session.metadata_offset.0.saturating_add(1) >= shutdown_offset.0)
         });
-    }
-
-    #[deprecated(note = "renamed to `record_heartbeat`")]
-    pub fn heard(&mut self, image: &Image, heartbeat: &mut Heartbeat, now: Instant) {
-        self.record_heartbeat(image, heartbeat, now)
     }
 
     /// After a decision was appended; `end_offset` is the offset that follows its records.

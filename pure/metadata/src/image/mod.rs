@@ -31,21 +31,8 @@ use std::ops::Bound;
 use std::sync::Arc;
 use types::{NodeId, PartitionIndex, ProducerId, Text, TopicId, TopicPartition};
 
-/// The active controller and its epoch.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Leadership {
-    pub controller: NodeId,
-    pub epoch: i32,
-}
-
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Image {
-    /// Always empty. It remains for programs that were written against an earlier release.
-    #[deprecated = "the cluster id is not in the metadata log, but in `meta.properties`"]
-    pub cluster_id: Text,
-    /// Always `None`, and kept for the same reason.
-    #[deprecated = "the active controller is not in the metadata log, but known to the quorum"]
-    pub leadership: Option<Leadership>,
     /// The offset of the last applied record, set when the image is published to the shards.
     pub offset: i64,
     topics: OrdMap<TopicId, Arc<Topic>>,

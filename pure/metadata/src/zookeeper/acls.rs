@@ -38,12 +38,6 @@ pub fn parent_znode(resource: i8, pattern: i8) -> Option<String> {
     Some(format!("{root}/{name}"))
 }
 
-#[deprecated(note = "renamed to `parent_znode`")]
-#[must_use]
-pub fn folder(resource: i8, pattern: i8) -> Option<String> {
-    parent_znode(resource, pattern)
-}
-
 /// Whether ZooKeeper allows a resource's name as the name of a znode.
 #[must_use]
 pub fn is_znode_name(name: &str) -> bool {
@@ -56,22 +50,11 @@ pub fn parent_znodes() -> impl Iterator<Item = String> {
     ROOTS.iter().flat_map(|(_, root)| RESOURCES.iter().map(move |(name, _)| format!("{root}/{name}")))
 }
 
-#[deprecated(note = "renamed to `parent_znodes`")]
-pub fn folders() -> impl Iterator<Item = String> {
-    parent_znodes()
-}
-
 /// A path's ancestors from the top down, followed by the path itself.
 #[must_use]
 pub fn with_ancestors(path: &str) -> Vec<String> {
     let ends = path.match_indices('/').map(|(at, _)| at).skip(1).chain([path.len()]);
     ends.map(|end| path[..end].to_owned()).collect()
-}
-
-#[deprecated(note = "renamed to `with_ancestors`")]
-#[must_use]
-pub fn above(path: &str) -> Vec<String> {
-    with_ancestors(path)
 }
 
 /// An ACL's JSON entry in its resource's znode. `None` if Kafka before 4.0 does not know its operation or permission.

@@ -32,8 +32,6 @@ pub const IMPORTED_PATHS: [&str; 10] = [
     "/delegation_token/tokens",
     "/vltava",
 ];
-#[deprecated(note = "renamed to `IMPORTED_PATHS`")]
-pub const WANTED: [&str; 10] = IMPORTED_PATHS;
 
 /// Exists if Vltava uses this ZooKeeper as its metadata store.
 const VLTAVA_SNAPSHOT: &str = "/vltava/snapshot";

@@ -134,11 +134,6 @@ impl ServerExchange {
         result.unwrap_or_else(|why| ServerStep::Refused(self.refusal(why)))
     }
 
-    #[deprecated(note = "renamed to `evaluate`")]
-    pub fn hear(&mut self, message: &[u8], store: &dyn CredentialStore, nonces: &mut Nonces) -> ServerStep {
-        self.evaluate(message, store, nonces)
-    }
-
     fn first_message(
         &mut self,
         message: &[u8],

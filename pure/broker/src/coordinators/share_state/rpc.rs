@@ -58,7 +58,7 @@ impl Kind {
             Op::Initialize { .. } => Kind::Initialize,
             Op::Read { .. } => Kind::Read,
             Op::Write(_) => Kind::Write,
-            Op::Delete | Op::DeleteUpTo(_) => Kind::Delete,
+            Op::Delete(_) => Kind::Delete,
             Op::Summarize => Kind::Summarize,
         }
     }
@@ -117,13 +117,9 @@ pub(crate) fn encode(context: &Context, to: &Address, kind: Kind, group: &Text, 
             state_batches: state.batches.iter().map(|batch| encode_batch!(batch, write)).collect(),
             unknown_tagged_fields: state.extension.encode()
         }),
-        Kind::Delete => {
-            request!(DeleteShareGroupStateRequest, delete::DeleteStateData, op @ (Op::Delete | Op::DeleteUpTo(_)) => {
-                unknown_tagged_fields: tagged_fields(
-                    if let Op::DeleteUpTo(epoch) = op { Some((GROUP_EPOCH_TAG, epoch.to_be_bytes())) } else { None }
-                )
-            })
-        }
+        Kind::Delete => request!(DeleteShareGroupStateRequest, delete::DeleteStateData, Op::Delete(epoch) => {
+            unknown_tagged_fields: tagged_fields(epoch.map(|epoch| (GROUP_EPOCH_TAG, epoch.to_be_bytes())))
+        }),
         Kind::Summarize => {
             request!(ReadShareGroupStateSummaryRequest, summary::ReadStateSummaryData, Op::Summarize => {})
         }

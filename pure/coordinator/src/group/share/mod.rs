@@ -197,6 +197,3 @@ impl Protocol for Group {
         self.members.keys().for_each(|member| start_session(step, &config, &self.id, member));
     }
 }
-
-#[deprecated(note = "renamed to `StateRequest`")]
-pub type Wish = StateRequest;

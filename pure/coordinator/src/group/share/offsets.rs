@@ -120,7 +120,7 @@ impl Group {
         self.store_ledger(step, &ledger);
         // The ledger does not say which partitions an interrupted deletion has left.
         let topics = topics.iter().filter_map(|topic| step.metadata.cluster.topic_by_id(*topic));
-        let ops = topics.flat_map(|topic| partitions_of(&topic)).map(|one| (one, Op::DeleteUpTo(self.epoch)));
+        let ops = topics.flat_map(|topic| partitions_of(&topic)).map(|one| (one, Op::Delete(Some(self.epoch))));
         operations::start(step, &self.id, kind, ops.collect());
     }
 }

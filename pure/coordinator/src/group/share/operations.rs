@@ -172,9 +172,9 @@ fn complete(groups: &mut Groups, step: &mut Step, id: Text, replies: Vec<share_s
     let group = groups.get_mut(&id).and_then(|group| group.as_modern_mut::<Group>());
     match (kind, group) {
         // Either this coordinator is deposed, and cannot commit the record, or the group has lost its latest records.
-        (kind, Some(group)) if is_fenced && matches!(ops[0].1, Op::DeleteUpTo(_)) => {
+        (kind, Some(group)) if is_fenced && matches!(ops[0].1, Op::Delete(Some(_))) => {
             step.out.records.push(group.epoch_record(step, group.epoch, group.metadata_hash));
-            start(step, &id, kind, ops.into_iter().map(|(partition, _)| (partition, Op::Delete)).collect());
+            start(step, &id, kind, ops.into_iter().map(|(partition, _)| (partition, Op::Delete(None))).collect());
         }
         (Kind::Initialize { retry_at }, Some(group)) => group.initialized(step, retry_at, results),
         (Kind::Verify { retry_at }, Some(group)) => group.verified(step, retry_at, results),

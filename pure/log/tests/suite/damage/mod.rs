@@ -697,7 +697,7 @@ fn a_segment_of_another_log_is_found_if_only_one_of_them_begins_with_markers() {
 fn a_truncation_forgets_the_batch_after_the_leading_markers() {
     for end in [12, 13] {
         let mut writer = with_leading_markers(4, 3);
-        writer.log.truncate_to(NOW, Offset(end)).unwrap();
+        writer.log.discard(NOW, Span::From(Offset(end)), Reason::Move).unwrap();
         (0..3).for_each(|_| writer.produce(5, false));
         writer.sync();
         assert!(scrub_error(&writer.log).is_none());

@@ -226,13 +226,6 @@ fn settings_are_read_by_type() {
     assert_eq!(TopicConfig::effective(&settings, &own).retention_ms, -1);
 }
 
-#[test]
-#[should_panic(expected = "no configuration is called log.retention")]
-#[expect(deprecated, reason = "released programs call it")]
-fn a_name_that_does_not_exist_panics() {
-    let _ = Settings::default().i64("log.retention");
-}
-
 /// An image with a topic `t` and these configurations, as kind/resource/name=value.
 fn image(configs: &[&str]) -> Image {
     let topic = TopicRecord { name: Text::from("t"), topic_id: Uuid([1; 16]), ..Default::default() };
@@ -426,15 +419,4 @@ fn all_configs_except_internal_ones_are_described() {
     assert_eq!(count(ResourceKind::Group, "g"), 24);
     assert_eq!(count(ResourceKind::BrokerLogger, "1"), 0);
     assert!(count(ResourceKind::Broker, "1") > 300);
-}
-
-#[test]
-#[expect(deprecated, reason = "released programs call them")]
-fn the_getters_of_earlier_releases_read_by_name() {
-    let settings = Settings::read([("broker.rack", "a"), ("log.retention.ms", "5")]).expect("valid");
-    assert_eq!((settings.i64("log.retention.ms"), settings.optional_i64("num.partitions")), (5, Some(1)));
-    assert_eq!(settings.optional_i64("log.roll.ms"), None);
-    assert_eq!(settings.text("broker.rack"), Some(&Text::from("a")));
-    assert_eq!(settings.list("log.cleanup.policy"), [Text::from("delete")]);
-    assert!(settings.boolean("delete.topic.enable") && settings.f64("log.cleaner.min.cleanable.ratio") > 0.4);
 }
