@@ -11,7 +11,10 @@ use crate::reserved_space::Reserve;
 use crate::snapshot::{self, SnapshotWriter, WrittenSnapshot};
 use crate::voters::{History, VoterSet};
 use bytes::Bytes;
-use log::{Disk, DiskFile, Identity, Job, JobDone, Log, Open, Origin, Range, Reason, Recovery, Span, Trust};
+use log::{
+    Disk, DiskFile, Evidence, Identity, Job, JobDone, Log, Open, Origin, Range, Reason, Recovery, SegmentList, Span,
+    Trust,
+};
 use record::{Batches, Header, Rules};
 use std::sync::Arc;
 use types::limits::DECOMPRESSED_BATCH_BYTES_MAX;
@@ -157,8 +160,12 @@ impl<D: Disk> Storage<D> {
             start_offset: zero,
             cleaned_to: zero,
         };
+        let recover = || {
+            let evidence = Evidence { is_takeover: disk.exists(log::kafka::TAKEOVER_MARKER), ..Evidence::default() };
+            recovery().run(evidence, &SegmentList::default(), None)
+        };
         let mut reserve = Reserve::find(disk.clone());
-        let (log, report) = reserve.retry_when_full(|| recovery().run()).map_err(|error| match error {
+        let (log, report) = reserve.retry_when_full(recover).map_err(|error| match error {
             log::Error::Corrupt { .. } => Unloaded::Damaged(error.to_string()),
             other => Unloaded::Failed(other.to_string()),
         })?;

@@ -82,18 +82,8 @@ impl<D: Disk> Replica<D> {
 
     /// Writes a transaction marker. `bumped` means that the transaction ran under the previous producer epoch, so
     /// records of this epoch belong to the next transaction.
+    /// `decided_at`, the time of the coordinator's decision, becomes the marker's timestamp.
     pub fn end_transaction(
-        &mut self,
-        now: Now,
-        producer: (ProducerId, ProducerEpoch),
-        end: EndTransaction,
-        bumped: bool,
-    ) -> Result<Appended, Rejected> {
-        self.end_transaction_at(now, producer, (end, now.wall), bumped)
-    }
-
-    /// As `end_transaction`, with the time of the coordinator's decision as the marker's timestamp.
-    pub fn end_transaction_at(
         &mut self,
         now: Now,
         (id, epoch): (ProducerId, ProducerEpoch),

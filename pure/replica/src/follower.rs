@@ -267,8 +267,7 @@ impl<D: Disk> Replica<D> {
         let is_older = log.latest_epoch() < Some(led_epoch)
             && Header::parse(fetched.records).is_ok_and(|first| first.leader_epoch < led_epoch);
         let rolled = if is_older { log.roll_if_truncated(now) } else { Ok(()) };
-        let appended =
-            rolled.and_then(|()| log.append_replicated(now, fetched.records, fetched.leader_epoch, arrivals));
+        let appended = rolled.and_then(|()| log.append_fetched(now, fetched.records, fetched.leader_epoch, arrivals));
         let (start, end) = (log.start_offset(), log.end_offset());
         if end != fetched.offset {
             self.sends_high_watermark = false;

@@ -126,7 +126,7 @@ impl<D: Disk> Replica<D> {
     /// The leader and only replica of a partition. Its records are committed as soon as they are durable enough.
     pub fn lead(log: Log<D>, me: NodeId, leader_epoch: LeaderEpoch) -> Replica<D> {
         let mut replica = Replica::open(log, me, Offset::ZERO);
-        replica.become_leader(Instant::default(), &Leadership::alone(me, leader_epoch));
+        replica.become_leader(Instant::default(), &Leadership::alone(me, leader_epoch), &[]);
         replica
     }
 

@@ -44,13 +44,10 @@ pub(crate) enum Role {
 
 impl<D: Disk> Replica<D> {
     /// Becomes the leader, or applies a new ISR or replica set as the leader. Returns false if the state is not newer.
-    pub fn become_leader(&mut self, now: Instant, leadership: &Leadership) -> bool {
-        self.become_leader_with_elr(now, leadership, &[])
-    }
-
-    /// As `become_leader`. While the ELR has members, they must have every committed record. So nothing is committed until the
+    ///
+    /// While the ELR has members, they must have every committed record. So nothing is committed until the
     /// controller has accepted an ISR proposal, which clears the ELR unless the ISR is below `min.insync.replicas`.
-    pub fn become_leader_with_elr(&mut self, now: Instant, leadership: &Leadership, elr: &[NodeId]) -> bool {
+    pub fn become_leader(&mut self, now: Instant, leadership: &Leadership, elr: &[NodeId]) -> bool {
         if !self.is_newer(leadership.leader_epoch, leadership.partition_epoch) {
             return false;
         }

@@ -65,12 +65,8 @@ impl<D: Disk> Replica<D> {
 
     /// Periodic maintenance, about once a second: writes index entries, and rolls, deletes and compacts segments. The
     /// caller runs the jobs and passes their results to `job_done`.
-    pub fn tick(&mut self, now: Now, jobs: &mut Vec<Job<D>>) {
-        self.tick_within(now, jobs, &mut { usize::MAX });
-    }
-
-    /// See [`log::Log::tick_within`].
-    pub fn tick_within(&mut self, now: Now, jobs: &mut Vec<Job<D>>, segments_left: &mut usize) {
+    /// Retention deletes at most `segments_left` segments, and subtracts them from it.
+    pub fn tick(&mut self, now: Now, jobs: &mut Vec<Job<D>>, segments_left: &mut usize) {
         let Ok(log) = &mut self.log else { return };
         let before = log.start_offset();
         let result = log.tick_within(now, jobs, segments_left);

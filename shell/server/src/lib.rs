@@ -28,7 +28,7 @@ pub use observability::http::NODE_ID_HEADER;
 pub use observability::startup_task::StartupTask;
 pub use observability::{diagnostics, extension, logging};
 pub use offline::inspect;
-pub use offline::inspect::{bring_metadata, give_back, inspect};
+pub use offline::inspect::{give_back, inspect};
 pub use offline::properties::read_meta_properties;
 pub use offline::quorum_recovery::{plan_metadata_repair, plan_recovery};
 pub use offline::restore;

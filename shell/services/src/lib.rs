@@ -41,7 +41,7 @@ pub fn start(
     let applier = manifest
         .zip(hosted.as_ref())
         .map(|(manifest, it)| Applier::new(manifest, &config, it.registry.clone(), it.node()));
-    let server = Server::start_validating(config, extension, validator)?;
+    let server = Server::start(config, extension, validator)?;
     let registry = hosted.and_then(|hosted| hosted.start(&server));
     if let Some(mirror) = mirror {
         mirror.start(&server);

@@ -75,7 +75,7 @@ impl Recover {
     fn run(self) -> Result<(Log, Report), log::Error> {
         match self.serves_damaged {
             true => self.recovery.run_despite_damage(self.evidence, &self.segments),
-            false => self.recovery.run_listed(self.evidence, &self.segments, self.leader_epoch),
+            false => self.recovery.run(self.evidence, &self.segments, self.leader_epoch),
         }
     }
 }

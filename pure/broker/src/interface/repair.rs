@@ -36,7 +36,7 @@ impl RepairJob {
         match self {
             RepairJob::Scrub(job) => RepairDone::Scrubbed(job.run()),
             RepairJob::ScrubMetadata(job) => RepairDone::MetadataScrubbed(job.run()),
-            RepairJob::Step(job, epoch) => RepairDone::Stepped(job.run_in(Some(epoch))),
+            RepairJob::Step(job, epoch) => RepairDone::Stepped(job.run(Some(epoch))),
             RepairJob::Salvage(job) => RepairDone::Salvaged(job.run()),
             RepairJob::Download(job) => RepairDone::Downloaded(job.run()),
             RepairJob::ReadEnd(job) => RepairDone::EndRead(job.run()),

@@ -265,7 +265,7 @@ impl Replicas {
             return self.step_move(context, partition);
         }
         let arrivals = replica.log().map_or(&[][..], |original| original.arrivals_from(log.end_offset()));
-        match read.map(|bytes| log.append_replicated(context.now, &bytes, types::LeaderEpoch(i32::MAX), arrivals)) {
+        match read.map(|bytes| log.append_fetched(context.now, &bytes, types::LeaderEpoch(i32::MAX), arrivals)) {
             Ok(Ok(appended)) => {
                 self.throttles.moves.add(context.now.at, appended as u64);
                 self.step_move(context, partition);

@@ -256,7 +256,7 @@ impl Replicas {
             replica.set_unclean_epoch(state.unclean_epoch);
             replica.await_leadership();
         } else if leads {
-            replica.become_leader_with_elr(
+            replica.become_leader(
                 now,
                 &Leadership {
                     leader_epoch: state.leader_epoch,

@@ -103,11 +103,7 @@ pub struct Restore {
 }
 
 impl Restore {
-    pub fn plan(bucket: Arc<dyn Bucket>, selection: Selection) -> Result<Restore, String> {
-        Restore::plan_with(bucket, selection, Options::default())
-    }
-
-    pub fn plan_with(bucket: Arc<dyn Bucket>, selection: Selection, options: Options) -> Result<Restore, String> {
+    pub fn plan(bucket: Arc<dyn Bucket>, selection: Selection, options: Options) -> Result<Restore, String> {
         Restore::plan_or_retry(bucket, selection, options, races::PLAN_RETRIES)
     }
 

@@ -37,7 +37,7 @@ impl Restore {
             return Ok(None);
         }
         let selection = Selection { cluster_id: Some(self.cluster_id.clone()), ..self.selection.clone() };
-        let newest = Restore::plan_with(self.bucket.clone(), selection, self.options)?;
+        let newest = Restore::plan(self.bucket.clone(), selection, self.options)?;
         if (newest.image.offset, newest.backed_up_at) <= (self.image.offset, self.backed_up_at) {
             return Ok(None);
         }

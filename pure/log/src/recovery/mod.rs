@@ -120,20 +120,9 @@ pub struct Report {
 const METADATA_BYTES_MAX: usize = 4096;
 
 impl<D: Disk> Recovery<D> {
-    /// Recovers without a summary, and takes [`crate::kafka::TAKEOVER_MARKER`] as the sign of a takeover.
-    pub fn run(self) -> Result<(Log<D>, Report), Error> {
-        let is_takeover = self.disk.exists(crate::kafka::TAKEOVER_MARKER);
-        self.run_with(Evidence { is_takeover, ..Evidence::default() })
-    }
-
-    /// As `run_listed`, without a segment list.
-    pub fn run_with(self, evidence: Evidence) -> Result<(Log<D>, Report), Error> {
-        self.run_listed(evidence, &SegmentList::default(), None)
-    }
-
     /// Fails if records that `evidence` and `list` vouch for are missing, and rebuilds the derived files that contradict them.
     /// `epoch` is the partition's current leader epoch.
-    pub fn run_listed(
+    pub fn run(
         self,
         evidence: Evidence,
         list: &SegmentList,
@@ -142,7 +131,7 @@ impl<D: Disk> Recovery<D> {
         self.attempt((evidence, list), epoch, None)
     }
 
-    /// As `run_listed`, for a log without another copy. It opens with [`Log::damaged_offsets`], unless serving the others could give
+    /// As `run`, for a log without another copy. It opens with [`Log::damaged_offsets`], unless serving the others could give
     /// a wrong result: if its end or the outcome of a transaction is unknown, or it has the files of another log.
     pub fn run_despite_damage(self, evidence: Evidence, list: &SegmentList) -> Result<(Log<D>, Report), Error> {
         let evidence = Evidence { committed_offset: None, ..evidence };

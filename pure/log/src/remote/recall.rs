@@ -182,6 +182,9 @@ mod tests {
         let (config, trust, zero) = (Arc::default(), Trust::PowerLost, Offset::ZERO);
         let recovery =
             Recovery { disk, identity, config, now, trust, recovery_point: zero, start_offset: zero, cleaned_to: zero };
-        assert_eq!(state(&recovery.run().unwrap().0), (start, 47, false));
+        assert_eq!(
+            state(&recovery.run(crate::Evidence::default(), &crate::SegmentList::default(), None).unwrap().0),
+            (start, 47, false)
+        );
     }
 }

@@ -89,13 +89,8 @@ pub struct Stepped {
 }
 
 impl<D: Disk> Step<D> {
-    /// As `run_in`, without a leader epoch.
-    pub fn run(self) -> Result<Stepped, Error> {
-        self.run_in(None)
-    }
-
     /// `epoch` is the partition's current leader epoch. A batch with a higher one is damaged.
-    pub fn run_in(self, epoch: Option<LeaderEpoch>) -> Result<Stepped, Error> {
+    pub fn run(self, epoch: Option<LeaderEpoch>) -> Result<Stepped, Error> {
         let mut notes = Vec::new();
         let survey = match self.action {
             Action::Survey => Survey::take(&self.recovery, (self.evidence, &self.fingerprints), epoch, &mut notes)?,

@@ -24,13 +24,8 @@ impl<D: Disk> Log<D> {
 
     /// As `append_as_is`, for a response of the leader in `leader_epoch`, whose disk may have damaged the fields that no checksum
     /// covers. A last batch after a gap or with a new epoch is left for the next fetch: only a later batch or the leader
-    /// (`check_first_batch`) can confirm those fields.
-    pub fn append_fetched(&mut self, now: Now, records: &[u8], leader_epoch: LeaderEpoch) -> Result<usize, Error> {
-        self.append_replicated(now, records, leader_epoch, &[])
-    }
-
-    /// As `append_fetched`, with the steps that the leader has for the batches.
-    pub fn append_replicated(
+    /// (`check_first_batch`) can confirm those fields. `arrivals` are the leader's arrival times for the batches.
+    pub fn append_fetched(
         &mut self,
         now: Now,
         records: &[u8],

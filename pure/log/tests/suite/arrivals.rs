@@ -110,7 +110,7 @@ impl Subject {
             start_offset,
             cleaned_to: Offset::ZERO,
         };
-        let mut log = recovery.run_with(Evidence::default()).unwrap().0;
+        let mut log = recovery.run(Evidence::default(), &log::SegmentList::default(), None).unwrap().0;
         log.set_high_watermark(log.end_offset());
         Subject { log, now }
     }
@@ -130,7 +130,7 @@ impl Subject {
         while copy.log.end_offset() < self.log.end_offset() {
             let from = copy.log.end_offset();
             let records = self.read(from);
-            copy.log.append_replicated(at(now), &records, LeaderEpoch(1), self.log.arrivals_from(from)).unwrap();
+            copy.log.append_fetched(at(now), &records, LeaderEpoch(1), self.log.arrivals_from(from)).unwrap();
         }
         copy.log.set_high_watermark(copy.log.end_offset());
         copy

@@ -220,7 +220,7 @@ impl World {
         };
         let end = self.log.end_offset();
         let evidence = log::Evidence { summary: Some(self.log.summary()), is_only_replica: true, ..Default::default() };
-        let (log, report) = recovery.run_with(evidence).unwrap();
+        let (log, report) = recovery.run(evidence, &log::SegmentList::default(), None).unwrap();
         assert_eq!(log.end_offset(), end, "{report:?}");
         self.log = log;
         self.log.set_high_watermark(end);

@@ -94,7 +94,7 @@ impl World {
     }
 
     fn recover(&mut self, trust: Trust) -> String {
-        match self.recovery(trust).run() {
+        match self.recovery(trust).run(log::Evidence::default(), &log::SegmentList::default(), None) {
             Ok((log, report)) => {
                 self.log = log;
                 self.log.set_high_watermark(self.log.end_offset());

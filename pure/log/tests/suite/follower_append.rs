@@ -101,7 +101,7 @@ fn reopen(disk: MemoryDisk, segment_bytes: u32, trust: Trust) -> Log<MemoryDisk>
         start_offset: Offset::ZERO,
         cleaned_to: Offset::ZERO,
     };
-    recovery.run().unwrap().0
+    recovery.run(log::Evidence::default(), &log::SegmentList::default(), None).unwrap().0
 }
 
 #[test]

@@ -82,7 +82,9 @@ impl Directory {
             start_offset: Offset::ZERO,
             cleaned_to: Offset::ZERO,
         };
-        let (mut log, _) = recovery.run()?;
+        let is_takeover = self.disk.exists(log::kafka::TAKEOVER_MARKER);
+        let evidence = log::Evidence { is_takeover, ..log::Evidence::default() };
+        let (mut log, _) = recovery.run(evidence, &log::SegmentList::default(), None)?;
         log.set_high_watermark(log.end_offset());
         Ok(log)
     }

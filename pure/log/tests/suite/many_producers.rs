@@ -70,7 +70,7 @@ impl Subject {
             start_offset: self.log.start_offset(),
             cleaned_to: Offset::ZERO,
         };
-        recovery.run().unwrap().0
+        recovery.run(log::Evidence::default(), &log::SegmentList::default(), None).unwrap().0
     }
 }
 

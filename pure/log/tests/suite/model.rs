@@ -127,7 +127,9 @@ impl World {
             cleaned_to: Offset::ZERO,
         };
         let evidence = log::Evidence { summary: self.summary, is_final: trust == Trust::Stopped, ..Default::default() };
-        let (log, report) = recovery.run_with(log::Evidence { is_only_replica: true, ..evidence }).unwrap();
+        let (log, report) = recovery
+            .run(log::Evidence { is_only_replica: true, ..evidence }, &log::SegmentList::default(), None)
+            .unwrap();
         assert!(!evidence.is_final || report.notes.iter().all(|note| note.contains("quarantined")), "{report:?}");
         self.log = log;
         let end = self.log.end_offset().0;

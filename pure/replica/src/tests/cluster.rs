@@ -99,7 +99,7 @@ impl Fixture {
                     replicas: ids("1,2,3"),
                     isr: ids(word(2)),
                 };
-                let is_applied = self.node(1).become_leader(now.at, &leadership);
+                let is_applied = self.node(1).become_leader(now.at, &leadership, &[]);
                 if !is_applied {
                     self.print("no event");
                 }
@@ -552,7 +552,7 @@ fn a_follower_replicates_and_truncates() {
     let alone = Leadership::alone(NodeId(2), LeaderEpoch(2));
     let two = fixture.node(2);
     let not_committed = Leadership { replicas: ids("1,2"), isr: ids("1,2"), ..alone };
-    two.become_leader(Instant(0), &not_committed);
+    two.become_leader(Instant(0), &not_committed, &[]);
     two.append(Now::default(), one_record(), Origin::Client, Acks::Leader).unwrap();
     for command in ["lead 3.0 1,2", "append 2", "copy 2", "copy 2"] {
         fixture.run(command);
@@ -568,7 +568,7 @@ fn a_follower_replicates_and_truncates() {
 #[test]
 fn a_follower_goes_offline_rather_than_truncate_committed_records() {
     let mut fixture = Fixture::new();
-    fixture.node(2).become_leader(Instant(0), &Leadership::alone(NodeId(2), LeaderEpoch(2)));
+    fixture.node(2).become_leader(Instant(0), &Leadership::alone(NodeId(2), LeaderEpoch(2)), &[]);
     fixture.node(2).append(Now::default(), one_record(), Origin::Client, Acks::All).unwrap();
     for command in ["lead 3.0 1,2", "append 2", "copy 2", "copy 2"] {
         fixture.run(command);
@@ -725,7 +725,7 @@ fn compaction_is_not_reported_to_consumers_as_truncation() {
 fn after_an_election(unclean_epoch: i32) -> (Result<Offset, ErrorCode>, Offset) {
     let mut fixture = Fixture::new();
     let two = fixture.node(2);
-    two.become_leader(Instant(0), &Leadership::alone(NodeId(2), LeaderEpoch(2)));
+    two.become_leader(Instant(0), &Leadership::alone(NodeId(2), LeaderEpoch(2)), &[]);
     two.append(Now::default(), one_record(), Origin::Client, Acks::All).unwrap();
     let (leader, leader_epoch, partition_epoch) = (Some(NodeId(1)), LeaderEpoch(5), PartitionEpoch(1));
     let unclean_epoch = LeaderEpoch(unclean_epoch);
@@ -753,12 +753,12 @@ fn a_follower_forgets_a_diverging_epoch_whose_records_are_all_deleted() {
     for leader_end in [1, 2, 9].map(Offset) {
         let mut fixture = Fixture::new();
         let (two, now) = (fixture.node(2), Now { at: Instant(1000), wall: Timestamp(1) });
-        two.become_leader(now.at, &Leadership::alone(NodeId(2), LeaderEpoch(2)));
+        two.become_leader(now.at, &Leadership::alone(NodeId(2), LeaderEpoch(2)), &[]);
         for _ in 0..2 {
             two.append(now, one_record(), Origin::Client, Acks::All).unwrap();
         }
         two.set_config(Arc::new(Config { retention_bytes: Some(0), ..Config::default() }));
-        two.tick(now, &mut Vec::new());
+        two.tick(now, &mut Vec::new(), &mut { usize::MAX });
         assert_eq!(two.log().unwrap().epoch_end_offset(LeaderEpoch(1)), Some((LeaderEpoch(1), Offset(2))));
         let (leader, leader_epoch, partition_epoch) = (Some(NodeId(1)), LeaderEpoch(3), PartitionEpoch(1));
         two.become_follower(Following { leader, leader_epoch, partition_epoch, unclean_epoch: leader_epoch });
@@ -775,7 +775,7 @@ fn fetching_from_a_deleted_epoch_is_out_of_range() {
     for epoch in [2, 4] {
         let (replicas, isr) = (vec![NodeId(1), NodeId(2)], vec![NodeId(1)]);
         let (leader_epoch, partition_epoch) = (LeaderEpoch(epoch), PartitionEpoch(epoch));
-        one.become_leader(now.at, &Leadership { leader_epoch, partition_epoch, replicas, isr });
+        one.become_leader(now.at, &Leadership { leader_epoch, partition_epoch, replicas, isr }, &[]);
         one.append(now, one_record(), Origin::Client, Acks::All).unwrap();
     }
     let last_fetched_epoch = LeaderEpoch(2);
@@ -794,7 +794,7 @@ fn fetching_an_older_epoch_from_an_empty_leader_is_out_of_range() {
     let mut one = Replica::open(log, NodeId(1), Offset(3));
     let (replicas, isr) = (vec![NodeId(1), NodeId(2)], vec![NodeId(1)]);
     let (leader_epoch, partition_epoch) = (LeaderEpoch(4), PartitionEpoch(4));
-    one.become_leader(now.at, &Leadership { leader_epoch, partition_epoch, replicas, isr });
+    one.become_leader(now.at, &Leadership { leader_epoch, partition_epoch, replicas, isr }, &[]);
     let mut fetch_result = |offset, epoch| {
         let last_fetched_epoch = LeaderEpoch(epoch);
         let read = Read { offset: Offset(offset), last_fetched_epoch, fetcher: Some(NODE_2), ..Read::default() };
@@ -814,7 +814,7 @@ fn a_kafka_follower_of_a_deleted_epoch_gets_the_responses_of_a_kafka_leader() {
         for (epoch, count) in [(2, 2), (4, usize::from(has_new_record))] {
             let (replicas, isr) = (vec![NodeId(1), NodeId(2)], vec![NodeId(1)]);
             let (leader_epoch, partition_epoch) = (LeaderEpoch(epoch), PartitionEpoch(epoch));
-            one.become_leader(now.at, &Leadership { leader_epoch, partition_epoch, replicas, isr });
+            one.become_leader(now.at, &Leadership { leader_epoch, partition_epoch, replicas, isr }, &[]);
             for _ in 0..count {
                 one.append(now, one_record(), Origin::Client, Acks::All).unwrap();
             }
@@ -875,10 +875,10 @@ fn a_follower_does_not_fetch_until_its_log_start_offset_is_persisted() {
     replica.become_follower(Following { leader: Some(NodeId(1)), leader_epoch, ..Following::default() });
     let range = OutOfRange { leader_epoch, start_offset: Offset(9), end_offset: Offset(9) };
     assert_eq!(replica.out_of_range(now, &range), Ok(Offset(9)));
-    replica.tick(now, &mut Vec::new());
+    replica.tick(now, &mut Vec::new(), &mut { usize::MAX });
     assert_eq!(replica.fetch_position(), None);
     disk.set_capacity_bytes(1 << 20);
-    replica.tick(now, &mut Vec::new());
+    replica.tick(now, &mut Vec::new(), &mut { usize::MAX });
     assert_eq!(replica.fetch_position().map(|position| position.offset), Some(Offset(9)));
 }
 

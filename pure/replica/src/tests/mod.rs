@@ -229,7 +229,7 @@ fn a_restart_keeps_what_was_acknowledged() {
         start_offset: Offset(0),
         cleaned_to: Offset(0),
     };
-    let (log, _) = recovery.run().unwrap();
+    let (log, _) = recovery.run(log::Evidence::default(), &log::SegmentList::default(), None).unwrap();
     let mut after = Replica::lead(log, NodeId(1), LeaderEpoch(3));
     assert!(after.high_watermark() >= Offset(1));
     assert_eq!(values(&mut after, &Read::default())[0], (0, "a".into()));

@@ -419,7 +419,7 @@ impl World {
             return;
         }
         let is_newer = leader_epoch > replica.leader_epoch();
-        replica.become_leader(now, &Leadership { leader_epoch, partition_epoch, replicas, isr });
+        replica.become_leader(now, &Leadership { leader_epoch, partition_epoch, replicas, isr }, &[]);
         // Only the newest leader is guaranteed to have everything committed so far.
         if is_newer && leader_epoch == self.state.leader_epoch {
             let log = replica.log.as_mut().unwrap();
@@ -459,7 +459,7 @@ impl World {
         let node = &mut self.nodes[at];
         let Some(replica) = &mut node.replica else { return };
         let mut jobs = Vec::new();
-        replica.tick(now, &mut jobs);
+        replica.tick(now, &mut jobs, &mut { usize::MAX });
         let mut more = Vec::new();
         for job in jobs {
             replica.job_done(now, job.run(), &mut more);
@@ -578,7 +578,13 @@ impl World {
             start_offset: node.start,
             cleaned_to: Offset::ZERO,
         };
-        let (log, _) = recovery.run_with(log::Evidence { summary: node.summary, ..log::Evidence::default() }).unwrap();
+        let (log, _) = recovery
+            .run(
+                log::Evidence { summary: node.summary, ..log::Evidence::default() },
+                &log::SegmentList::default(),
+                None,
+            )
+            .unwrap();
         node.recovery_point = log.synced_offset();
         node.checked = log.start_offset();
         node.replica = Some(Replica::open(log, node.id, node.high_watermark));

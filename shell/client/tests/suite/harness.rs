@@ -70,7 +70,10 @@ impl Cluster {
             ..Options::default()
         };
         let config = Config::read(&options, &[]).expect("the settings of the test are valid");
-        Cluster::InProcess { server: Some(Box::new(Server::start(config).expect("nothing is in the way"))), directory }
+        Cluster::InProcess {
+            server: Some(Box::new(Server::start(config, None, || None).expect("nothing is in the way"))),
+            directory,
+        }
     }
 
     fn bootstrap(&self) -> String {

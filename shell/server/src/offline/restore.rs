@@ -42,7 +42,7 @@ pub fn open(config: &Config, selection: Selection, options: Options) -> Result<R
     let location = Location::of(&config.settings)?
         .ok_or("no bucket is named: use --from URL, or set vltava.remote.storage.url")?;
     let bucket = Arc::new(ObjectBucket::open(location.with_retries())?);
-    Ok(Restore::plan_with(bucket, selection, Options { parallel: THREADS, ..options })?.with_paused_retention())
+    Ok(Restore::plan(bucket, selection, Options { parallel: THREADS, ..options })?.with_paused_retention())
 }
 
 /// The plan, and the report of each of its partitions.

@@ -47,17 +47,10 @@ pub struct Server {
 
 impl Server {
     /// Starts a node. On return it is listening, and a single-node cluster also serves requests.
-    pub fn start(config: Config) -> Result<Server, String> {
-        Server::start_with(config, None)
-    }
-
-    /// As `start`, with further routes on the HTTP port.
-    pub fn start_with(config: Config, extension: Option<Extension>) -> Result<Server, String> {
-        Server::start_validating(config, extension, || None)
-    }
-
-    /// As `start_with`. `validator` is called for each shard; one without a validator rejects the records of validated topics.
-    pub fn start_validating(
+    ///
+    /// `extension` adds routes to the HTTP port.
+    /// `validator` is called for each shard; one without a validator rejects the records of validated topics.
+    pub fn start(
         mut config: Config,
         extension: Option<Extension>,
         validator: impl Fn() -> Option<Box<dyn broker::schemas::Validator>>,

@@ -29,7 +29,7 @@ impl Broker {
             ..Options::default()
         };
         let config = Config::read(&options, &[]).expect("the settings of the test are valid");
-        Broker { server: Some(Server::start(config).expect("nothing is in the way")), directory }
+        Broker { server: Some(Server::start(config, None, || None).expect("nothing is in the way")), directory }
     }
 
     fn server(&self) -> &Server {
@@ -485,6 +485,7 @@ fn a_directory_serves_one_broker() {
         data_dir: Some(broker.directory.clone()),
         ..Options::default()
     };
-    let refusal = Server::start(Config::read(&options, &[]).expect("valid")).expect_err("the first one has it");
+    let refusal =
+        Server::start(Config::read(&options, &[]).expect("valid"), None, || None).expect_err("the first one has it");
     assert!(refusal.contains("another broker uses the data directory"), "{refusal}");
 }

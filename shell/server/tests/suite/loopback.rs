@@ -35,7 +35,7 @@ fn address(directory: &Scratch, words: &str) -> String {
 fn start(mut config: Config) -> Server {
     config.listeners[0].address.port = 0;
     config.http.iter_mut().for_each(|http| http.address.port = 0);
-    Server::start(config).expect("the node starts")
+    Server::start(config, None, || None).expect("the node starts")
 }
 
 fn run(directory: &Scratch, words: &str) {

@@ -336,7 +336,7 @@ fn kafkas_default_configuration_starts() {
     for name in ["num.network.threads", "num.io.threads", "num.recovery.threads.per.data.dir"] {
         assert!(config.notes[0].contains(name), "{name} is missing in {}", config.notes[0]);
     }
-    let server = Server::start(config).expect("it begins a cluster of its own");
+    let server = Server::start(config, None, || None).expect("it begins a cluster of its own");
     assert!(TcpStream::connect(("localhost", clients)).is_ok());
     server.stop().expect("a clean stop in bounded time");
     std::fs::remove_dir_all(directory).expect("it was made");

@@ -151,7 +151,7 @@ mod tests {
             node: node.clone(),
         });
         let broker = Broker::new(&config, registry, node.clone());
-        let server = Server::start(config).expect("the node starts");
+        let server = Server::start(config, None, || None).expect("the node starts");
         broker.start(&server);
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("there are threads");
         runtime.block_on(create_link(&server)).expect("the controller accepts the link");

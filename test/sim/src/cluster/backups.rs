@@ -27,7 +27,7 @@ impl Rehearsal {
         let (original, bucket) = (bucket(world)?, Arc::new(MemoryBucket::default()));
         bucket.objects().clone_from(&original.objects.objects());
         let options = Options { is_consistent: true, depth: Depth::Records, ..Options::default() };
-        let restore = Restore::plan_with(bucket.clone(), Selection::default(), options).inspect_err(|error| {
+        let restore = Restore::plan(bucket.clone(), Selection::default(), options).inspect_err(|error| {
             let has_backup = bucket.objects().keys().any(|key| key.contains("/metadata/"));
             assert!(!has_backup || original.has_damaged(None), "an intact bucket cannot be restored: {error}");
         });

@@ -9,7 +9,7 @@ use crate::oracle::Nature;
 use crate::scenario::{Outcome, Scenario, Sim};
 use crate::tiered::{Audit, BACKED_UP, FaultyBucket, History, Limit, Plan, SharedHistory, TEMPORARY, TIERED};
 use broker::remote::Layout;
-use broker::restore::{Mode, Restore, Selection};
+use broker::restore::{Mode, Options, Restore, Selection};
 use client::ProducerOptions;
 use log::Disk;
 use std::cell::RefCell;
@@ -270,7 +270,7 @@ impl Cluster {
         bucket.state().failure_percent = 0;
         let topics = [TIERED, BACKED_UP].map(str::to_owned).into();
         if self.directories.fails()
-            || Restore::plan(bucket.clone(), Selection { topics, ..Selection::default() }).is_err()
+            || Restore::plan(bucket.clone(), Selection { topics, ..Selection::default() }, Options::default()).is_err()
         {
             return false;
         }
@@ -278,7 +278,8 @@ impl Cluster {
         world.cancel_boots();
         (0..self.count()).for_each(|process| self.replace_disk(world, process));
         world.heal_all();
-        let restore = Restore::plan(bucket.clone(), Selection::default()).expect("the bucket has a backup");
+        let restore =
+            Restore::plan(bucket.clone(), Selection::default(), Options::default()).expect("the bucket has a backup");
         let inspect = |partition| restore.inspect(partition).expect("the bucket is available");
         let reports: Vec<_> = restore.partitions().into_iter().map(inspect).collect();
         assert!(reports.iter().all(|it| it.damage.is_empty() || it.topic == TEMPORARY), "{reports:?}");

@@ -51,7 +51,7 @@ impl Cluster {
         // The command's requests take no time, and none of them fails.
         let copy = Arc::new(MemoryBucket::default());
         copy.objects().clone_from(&original.objects.objects());
-        let Ok(restore) = Restore::plan_with(copy.clone(), Selection::default(), Options::default()) else { return };
+        let Ok(restore) = Restore::plan(copy.clone(), Selection::default(), Options::default()) else { return };
         let Scenario { topics, fleeting, mix, .. } = &self.scenario;
         let mut names = Vec::from_iter(topics.iter().map(|it| &it.name).chain(fleeting).cloned());
         let is_of_groups = |name: &str| mix.has(Part::Groups) && crate::groups::TOPICS.contains(&name);

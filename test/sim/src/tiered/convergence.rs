@@ -4,7 +4,7 @@ use super::bucket::partition_of;
 use super::{Audit, BACKED_UP, History, Limit, Scan, TIERED, entries};
 use broker::remote::Manifest;
 use broker::remote::cluster::created_at;
-use broker::restore::{Restore, Selection};
+use broker::restore::{Options, Restore, Selection};
 use log::MemoryDisk;
 use std::collections::{BTreeMap, BTreeSet};
 use types::{Offset, TopicPartition};
@@ -61,8 +61,9 @@ impl History {
 
     /// The newest metadata backup has every topic of the clients.
     pub fn backup_problem(&self) -> Option<String> {
-        let restored =
-            Restore::plan(self.bucket.clone(), Selection::default()).map(|it| it.partitions()).unwrap_or_default();
+        let restored = Restore::plan(self.bucket.clone(), Selection::default(), Options::default())
+            .map(|it| it.partitions())
+            .unwrap_or_default();
         let (_, topic) =
             self.live.iter().find(|(partition, topic)| !topic.starts_with("__") && !restored.contains(partition))?;
         Some(format!("no metadata backup has {topic}"))

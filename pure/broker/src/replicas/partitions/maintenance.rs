@@ -112,7 +112,7 @@ impl Replicas {
                 context.image.partition(partition).is_none_or(|it| it.isr.len() < it.replicas.len()),
             );
         }
-        replica.tick_within(now, &mut jobs, self.work.retention.segments_left(now.at));
+        replica.tick(now, &mut jobs, self.work.retention.segments_left(now.at));
         if self.work.retention.is_used_up() && replica.log().is_some_and(|log| log.is_retention_due(now)) {
             self.work.retention.wait(context, partition);
         }

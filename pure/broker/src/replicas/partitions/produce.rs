@@ -149,7 +149,7 @@ impl Replicas {
         }
         let end = EndTransaction { commit, coordinator_epoch: coordinator_epoch.0 };
         let end = (end, decided_at.unwrap_or(context.now.wall));
-        let appended = match replica.end_transaction_at(context.now, (producer.id, producer.epoch), end, bumped_epoch) {
+        let appended = match replica.end_transaction(context.now, (producer.id, producer.epoch), end, bumped_epoch) {
             Ok(appended) => appended,
             Err(rejected) => {
                 self.note_refused(context, partition, &rejected);

@@ -109,7 +109,7 @@ fn expire(brokers: &mut Brokers) {
 
 fn open(bucket: &Arc<Changing>) -> Restore {
     let options = Options { is_consistent: true, depth: Depth::Records, ..Options::default() };
-    Restore::plan_with(bucket.clone(), Selection::default(), options).unwrap()
+    Restore::plan(bucket.clone(), Selection::default(), options).unwrap()
 }
 
 /// The offsets of the copy's records.

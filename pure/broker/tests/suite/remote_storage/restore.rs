@@ -15,7 +15,7 @@ use types::{ErrorCode, NodeId, Offset, Rng};
 pub const FREQUENT_UPLOADS: &[(&str, &str)] = &[("vltava.remote.upload.interval.ms", "2000")];
 
 pub fn plan(brokers: &Brokers, selection: Selection) -> (Restore, Vec<PartitionReport>) {
-    let restore = Restore::plan(brokers.bucket.clone(), selection).expect("the bucket is up");
+    let restore = Restore::plan(brokers.bucket.clone(), selection, Options::default()).expect("the bucket is up");
     let reports = restore
         .partitions()
         .into_iter()
@@ -27,8 +27,7 @@ pub fn plan(brokers: &Brokers, selection: Selection) -> (Restore, Vec<PartitionR
 /// The plan of `vltava restore --force`.
 pub fn plan_at(brokers: &Brokers, point: Option<types::Timestamp>) -> (Restore, Vec<PartitionReport>) {
     let options = Options { point, is_consistent: true, depth: Depth::Records, ..Options::default() };
-    let restore =
-        Restore::plan_with(brokers.bucket.clone(), Selection::default(), options).unwrap().with_paused_retention();
+    let restore = Restore::plan(brokers.bucket.clone(), Selection::default(), options).unwrap().with_paused_retention();
     let mut reports = Vec::from_iter(restore.partitions().into_iter().map(|it| restore.inspect(it).unwrap()));
     restore.return_needed_records(&mut reports).unwrap();
     (restore, reports)
@@ -228,7 +227,10 @@ fn a_used_directory_and_a_partial_replacement_are_refused() {
     assert!(apply(&empty, Mode::Replace).is_err_and(|error| error.contains("cannot replace its source")));
     assert!(empty.files().is_empty());
     assert!(apply(&brokers.disks[0][0], Mode::ReadOnly).is_err_and(|error| error.contains("is not empty")));
-    assert!(Restore::plan(brokers.bucket.clone(), only("u")).is_err_and(|error| error.contains("has no topic u")));
+    assert!(
+        Restore::plan(brokers.bucket.clone(), only("u"), Options::default())
+            .is_err_and(|error| error.contains("has no topic u"))
+    );
 }
 
 #[test]
@@ -310,6 +312,6 @@ fn the_bucket_of_a_later_release_is_refused() {
         }
     }
     brokers.bucket.memory.objects().insert(key, backup.encode());
-    let error = Restore::plan(brokers.bucket.clone(), Selection::default()).err().unwrap();
+    let error = Restore::plan(brokers.bucket.clone(), Selection::default(), Options::default()).err().unwrap();
     assert!(error.contains(&format!("is at vltava.version {later}")), "{error}");
 }

@@ -18,7 +18,10 @@ impl Checkpoint {
     fn give_up_offline(self, disk: &MemoryDisk) -> Log<MemoryDisk> {
         let step = |action| {
             let recovery = self.recovery(disk, config(), Trust::Killed);
-            Step { recovery, evidence: self.evidence, fingerprints: self.list.clone(), action }.run().unwrap().survey
+            Step { recovery, evidence: self.evidence, fingerprints: self.list.clone(), action }
+                .run(None)
+                .unwrap()
+                .survey
         };
         step(Action::Finish(step(Action::Survey), repair::Ending::GivenUp));
         Checkpoint { list: self.list.repaired(), ..self }.recover(disk, config(), Trust::Killed).unwrap().0

@@ -71,7 +71,7 @@ pub(super) fn step_with(
 ) -> Survey {
     let recovery = checkpoint.recovery(disk, config(), trust);
     let step = Step { recovery, evidence: checkpoint.evidence, fingerprints: checkpoint.list.clone(), action };
-    step.run_in(Some(LeaderEpoch(epoch))).unwrap().survey
+    step.run(Some(LeaderEpoch(epoch))).unwrap().survey
 }
 
 /// What a replica reports to the controller.
@@ -228,7 +228,7 @@ fn a_lowered_base_offset_among_deleted_records_does_not_pass_for_compaction() {
             let recovery = checkpoint.recovery(&disk_with(&files), config, Trust::Killed);
             let Checkpoint { evidence, list: fingerprints, .. } = checkpoint;
             let step = Step { recovery, evidence, fingerprints, action: Action::Survey };
-            step.run().unwrap().survey.has_unlocated_damage()
+            step.run(None).unwrap().survey.has_unlocated_damage()
         };
         let damaged = |flips: &[Flip]| flipped(&[0; 20], flips);
         assert!(has_lost_records(damaged(&[(2, MAGIC, 1), (3, BASE_OFFSET, 1)]), 3), "compact={compact}");
@@ -312,7 +312,7 @@ fn a_source_with_more_deleted_batches_fills_a_hole_at_the_head_of_a_segment() {
     let recovery = checkpoint.recovery(&disk, compacted, Trust::Killed);
     let other =
         Step { recovery, evidence: checkpoint.evidence, fingerprints: checkpoint.list.clone(), action: Action::Survey };
-    assert!(other.run().unwrap().survey.accept(&wanted, &salvage(&source, &wanted)).is_none());
+    assert!(other.run(None).unwrap().survey.accept(&wanted, &salvage(&source, &wanted)).is_none());
     assert_eq!(report(&step(Action::Patch(survey, patch))), "end 8 in epoch 0, holes []");
     assert_eq!(files(&disk)[FIRST], files(&source.disk)[FIRST][removed..]);
 }
@@ -493,9 +493,7 @@ fn equal_flips_do_not_confirm_a_leader_epoch_above_that_of_the_partition_after_a
         files.remove(EPOCH_CHECKPOINT).unwrap();
         let checkpoint = checkpoint();
         let recovery = checkpoint.recovery(&disk_with(&files), config(), Trust::PowerLost);
-        recovery
-            .run_listed(checkpoint.evidence, &checkpoint.list, Some(LeaderEpoch(1)))
-            .map(|(log, _)| log.end_offset())
+        recovery.run(checkpoint.evidence, &checkpoint.list, Some(LeaderEpoch(1))).map(|(log, _)| log.end_offset())
     };
     assert_eq!(recover(&[]), Ok(Offset(3)));
     let error = recover(&[(1, EPOCH, 4), (2, EPOCH, 4)]).unwrap_err().to_string();

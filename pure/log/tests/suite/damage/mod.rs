@@ -67,7 +67,7 @@ impl Checkpoint {
         config: Config,
         trust: Trust,
     ) -> Result<(Log<MemoryDisk>, log::Report), Error> {
-        let (mut log, report) = self.recovery(disk, config, trust).run_listed(self.evidence, &self.list, None)?;
+        let (mut log, report) = self.recovery(disk, config, trust).run(self.evidence, &self.list, None)?;
         log.set_high_watermark(log.end_offset());
         Ok((log, report))
     }

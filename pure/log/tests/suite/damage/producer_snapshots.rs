@@ -159,7 +159,10 @@ fn a_repair_derives_a_lost_first_snapshot_before_it_removes_a_damaged_tail() {
     let checkpoint = Checkpoint { evidence: Evidence { is_only_replica: false, ..checkpoint.evidence }, ..checkpoint };
     let step = |action| step_with((&checkpoint, Trust::Killed), &disk, writer.epoch, action);
     assert_eq!(step(Action::Finish(step(Action::Survey), Repaired)).end_offset(), first.plus(3));
-    let (log, _) = checkpoint.recovery(&disk, config(), Trust::Killed).run().unwrap();
+    let (log, _) = checkpoint
+        .recovery(&disk, config(), Trust::Killed)
+        .run(log::Evidence::default(), &log::SegmentList::default(), None)
+        .unwrap();
     assert!(log.producers().any(|(id, _)| id == ProducerId(8)));
 }
 

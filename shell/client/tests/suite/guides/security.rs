@@ -36,7 +36,8 @@ fn start(directory: &TempDir) -> Server {
     );
     let set = settings.lines().map(|line| line.trim().to_owned()).collect();
     let options = Options { data_dir: Some(directory.0.join("data")), set, ..Options::default() };
-    Server::start(Config::read(&options, &[]).expect("the settings are valid")).expect("the broker starts")
+    Server::start(Config::read(&options, &[]).expect("the settings are valid"), None, || None)
+        .expect("the broker starts")
 }
 
 #[test]

@@ -42,10 +42,7 @@ fn inspect_zookeeper(disks: &[LocalDisk], tree: &Tree) -> Result<(Found, Vec<Str
 
 /// Imports Kafka's ZooKeeper metadata into the node's metadata log or, if it `stays`, into a log in ZooKeeper. Kafka's
 /// own znodes are kept.
-pub fn bring_metadata(config: &Config, stays: bool) -> Result<(), String> {
-    import_metadata(config, stays, false).map(|_| ())
-}
-
+///
 /// Returns where the node's earlier metadata log is kept, if this import `replaces` one.
 fn import_metadata(config: &Config, stays: bool, replaces: bool) -> Result<Option<String>, String> {
     let disks = claim(&config.data_dirs)?;

@@ -35,7 +35,7 @@ impl Broker {
 
     /// Starts node 1, or a node that joins another broker.
     fn with(authority: Authority, set: &[&str], joined: Option<(i32, &Broker)>) -> Broker {
-        let server = Server::start(Broker::config(&authority, set, joined));
+        let server = Server::start(Broker::config(&authority, set, joined), None, || None);
         Broker { server: Some(server.expect("nothing is in the way")), authority }
     }
 
@@ -263,7 +263,7 @@ fn the_consoles_view_of_the_node_has_an_expired_certificate() {
         sender.send(view).expect("the test waits");
         Default::default()
     });
-    let server = Server::start_with(Broker::config(&authority, &[], None), Some(extension));
+    let server = Server::start(Broker::config(&authority, &[], None), Some(extension), || None);
     let _broker = Broker { server: Some(server.expect("nothing is in the way")), authority };
     let view = views.recv_timeout(TIMEOUT_MAX).expect("the routes are built");
     let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build().expect("a runtime");

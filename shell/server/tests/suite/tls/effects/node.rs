@@ -64,7 +64,7 @@ impl Node {
             return Err(note.clone());
         }
         config.shards = Some(1);
-        node.broker.server = Some(Server::start(config)?);
+        node.broker.server = Some(Server::start(config, None, || None)?);
         Ok(node)
     }
 
