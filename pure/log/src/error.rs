@@ -12,7 +12,7 @@ pub enum Error {
     /// The disk failed: the log must not be used any more.
     Failed(DiskError),
     /// A file is corrupt, or a segment's file has vanished: the log must not be used any more.
-    Corrupt { path: String, position: u64, why: String },
+    Corrupt { path: FilePath, position: u64, why: String },
     /// A batch has a valid checksum, but its records cannot be decoded. Only the request fails; the log stays online.
     Unreadable { offset: Offset, why: Invalid },
     /// A producer error, with the error code to return.
@@ -47,6 +47,11 @@ impl Error {
     #[must_use]
     pub fn is_damage(&self) -> bool {
         matches!(self, Error::Corrupt { .. } | Error::Failed(DiskError { kind: ErrorKind::NotFound, .. }))
+    }
+
+    /// The base offset of the segment whose file is corrupt or has vanished.
+    pub(crate) fn damaged_segment(&self) -> Option<Offset> {
+        if let Error::Corrupt { path, .. } = self { path.segment } else { None }
     }
 
     pub(crate) fn refused(code: ErrorCode, message: String) -> Error {
@@ -86,3 +91,37 @@ impl fmt::Display for Error {
 }
 
 impl std::error::Error for Error {}
+
+/// The full path of a corrupt file. It reads like a string, and knows its segment, which the next recovery inspects.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct FilePath {
+    text: Box<str>,
+    segment: Option<Offset>,
+}
+
+impl FilePath {
+    pub(crate) fn of_segment(base: Offset, text: String) -> FilePath {
+        FilePath { text: text.into(), segment: Some(base) }
+    }
+}
+
+/// A file that belongs to no segment.
+impl<T: Into<String>> From<T> for FilePath {
+    fn from(text: T) -> FilePath {
+        FilePath { text: text.into().into(), segment: None }
+    }
+}
+
+impl std::ops::Deref for FilePath {
+    type Target = str;
+
+    fn deref(&self) -> &str {
+        &self.text
+    }
+}
+
+impl fmt::Display for FilePath {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.text)
+    }
+}

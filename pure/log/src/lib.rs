@@ -31,7 +31,7 @@ pub use disk::dyn_disk::{DynDisk, DynFile};
 pub use disk::memory::{Counts, Fault, MemoryDisk, MemoryFile, Operation};
 pub use disk::{Disk, DiskError, DiskFile, DiskResult, ErrorKind, Open, Space};
 pub use epochs::KnownEpochs;
-pub use error::Error;
+pub use error::{Error, FilePath};
 pub use job::{Job, JobDone, RemoveJob};
 pub use log::{Identity, Log};
 pub use names::DELETED_DIRECTORY_SUFFIX;

@@ -148,7 +148,7 @@ impl<D: Disk> Log<D> {
     #[must_use]
     pub fn describe_segment(&self, offset: Offset) -> String {
         let base = self.segments[self.segment_of(offset)].base;
-        crate::segment::log_path(Self::partition_dir(&self.disk, &self.identity), base)
+        crate::segment::log_path(Self::partition_dir(&self.disk, &self.identity), base).to_string()
     }
 
     /// The epoch of the newest record.

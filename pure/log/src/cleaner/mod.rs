@@ -263,7 +263,7 @@ impl<D: Disk> CleanJob<D> {
 
     fn corrupt(&self, header: &Header, why: record::Invalid) -> Error {
         Error::Corrupt {
-            path: self.disk.describe(&self.identity.folder),
+            path: self.disk.describe(&self.identity.folder).into(),
             position: 0,
             why: format!("the batch at offset {}: {why}", header.base_offset),
         }

@@ -138,7 +138,7 @@ impl<D: Disk> Recovery<D> {
         let mut damaged = list.has_damage().then(BTreeSet::new);
         loop {
             let result = self.attempt((evidence, list), None, damaged.as_ref());
-            let Some(base) = result.as_ref().err().and_then(|error| self.partition_dir().damaged_segment(error)) else {
+            let Some(base) = result.as_ref().err().and_then(Error::damaged_segment) else {
                 return result;
             };
             // Nothing says yet what a log from Kafka should hold, and Kafka can still take it back unchanged.
@@ -380,7 +380,7 @@ impl<D: Disk> Recovery<D> {
         let found = checkpoint::intact_topic_id(&self.disk.read_small(&path, METADATA_BYTES_MAX)?, self.identity.topic);
         match found {
             Some(other) if other != self.identity.topic => Err(Error::Corrupt {
-                path: self.disk.describe(&path),
+                path: self.disk.describe(&path).into(),
                 position: 0,
                 why: format!("it belongs to a topic with id {other}, not {}", self.identity.topic),
             }),

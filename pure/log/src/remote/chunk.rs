@@ -144,7 +144,7 @@ impl<F: DiskFile> Chunk<F> {
 
     fn scan(&self, from: u32, is_wanted: impl Fn(&Found) -> bool) -> Result<Option<Found>, Error> {
         let mut scan = Scan::new(&self.file, from, self.bytes);
-        let name = || format!("the cached chunk of offset {}", self.offsets.start);
+        let name = || format!("the cached chunk of offset {}", self.offsets.start).into();
         while let Some(found) = scan.next().map_err(|stop| stop.into_error(name))? {
             if is_wanted(&found) {
                 return Ok(Some(found));

@@ -3,7 +3,7 @@
 use crate::epochs::KnownEpochs;
 use crate::producers::{Completed, Producers, producer_snapshot, read_marker};
 use crate::segment::{log_path, order, txn_index};
-use crate::{AbortedRange, Disk, DiskFile, Error, Log, Producer, Range};
+use crate::{AbortedRange, Disk, DiskFile, Error, FilePath, Log, Producer, Range};
 use record::{Batches, EndTransaction, HEADER_BYTES, Header};
 use types::{LeaderEpoch, Offset, ProducerId, Timestamp};
 
@@ -11,7 +11,7 @@ use types::{LeaderEpoch, Offset, ProducerId, Timestamp};
 #[derive(Debug)]
 pub struct Export<F> {
     file: F,
-    path: String,
+    path: FilePath,
     positions: std::ops::Range<u64>,
     from: Offset,
     /// From the verified base offset of the first batch, which may begin before `from`.

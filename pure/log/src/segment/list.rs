@@ -285,8 +285,7 @@ impl<D: Disk> Log<D> {
     /// As `segment_list`, for a log that has failed. The next recovery inspects the segment that `error` names.
     #[must_use]
     pub fn segment_list_after(&self, error: &Error) -> SegmentList {
-        let (mut list, damaged) =
-            (self.segment_list(), Self::partition_dir(&self.disk, &self.identity).damaged_segment(error));
+        let (mut list, damaged) = (self.segment_list(), error.damaged_segment());
         list.0.iter_mut().for_each(|listed| listed.is_suspect |= damaged == Some(listed.base));
         list
     }

@@ -12,7 +12,7 @@ pub(crate) mod rewritten;
 pub(crate) mod scan;
 pub(crate) mod txn_index;
 
-use crate::{Disk, DiskFile, Error, ErrorKind, Open, names};
+use crate::{Disk, DiskFile, Error, ErrorKind, FilePath, Open, names};
 use damage::Damage;
 use fingerprints::Head;
 use index::{Entry, Index, OffsetEntry, TimeEntry};
@@ -77,21 +77,13 @@ impl<D> Copy for PartitionDir<'_, D> {}
 
 impl<D: Disk> PartitionDir<'_, D> {
     /// The full path of a file of the segment at `base`.
-    pub(crate) fn describe(self, base: Offset, suffix: &str) -> String {
-        self.disk.describe(&names::path(self.path, base, suffix))
+    pub(crate) fn describe(self, base: Offset, suffix: &str) -> FilePath {
+        FilePath::of_segment(base, self.disk.describe(&names::path(self.path, base, suffix)))
     }
 
     /// The error for damage at `position` in the `.log` file of the segment at `base`.
     pub(crate) fn corrupt(self, base: Offset, position: u32, why: String) -> Error {
         Error::Corrupt { path: log_path(self, base), position: position.into(), why }
-    }
-
-    /// The segment of this directory whose file is corrupt or has vanished; the exact inverse of `describe`. `Error` cannot carry
-    /// it: programs construct its variants and match them exhaustively, and `Log::segment_list_after` gets nothing else.
-    pub(crate) fn damaged_segment(self, error: &Error) -> Option<Offset> {
-        let Error::Corrupt { path, .. } = error else { return None };
-        let (base, suffix) = names::parse(path.rsplit('/').next()?)?;
-        (self.describe(base, suffix) == *path).then_some(base)
     }
 
     /// Opens a file that the segment at `base` must have, so that its absence is damage to that segment.
@@ -280,7 +272,7 @@ impl<F: DiskFile> Segment<F> {
     }
 }
 
-pub(crate) fn log_path<D: Disk>(dir: PartitionDir<'_, D>, base: Offset) -> String {
+pub(crate) fn log_path<D: Disk>(dir: PartitionDir<'_, D>, base: Offset) -> FilePath {
     dir.describe(base, names::LOG)
 }
 

@@ -1,7 +1,7 @@
 //! Walks the batch headers of a segment file without reading the bodies.
 
 use super::damage::DamagedRange;
-use crate::{DiskFile, Error};
+use crate::{DiskFile, Error, FilePath};
 use record::{HEADER_BYTES, Header, Invalid};
 
 /// The read size for small batches.
@@ -34,7 +34,7 @@ pub(crate) enum Stop {
 }
 
 impl Stop {
-    pub(crate) fn into_error(self, path: impl FnOnce() -> String) -> Error {
+    pub(crate) fn into_error(self, path: impl FnOnce() -> FilePath) -> Error {
         match self {
             Stop::Disk(error) => error.into(),
             Stop::Bad { position, why } => {
