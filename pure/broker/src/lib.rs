@@ -33,15 +33,14 @@ pub mod restore;
 mod shard;
 mod share;
 pub mod takeover;
-mod typed;
 
 /// Types and crates that appear in the shard interface, for callers that depend only on this crate.
 pub use wire::ApiKey;
 pub use {log, quorum, remote, sasl, types, zookeeper_log};
 
 pub use boot::{
-    BootError, Start, between_brokers, configured_budget_bytes, controller_listener, copied_metadata, is_new,
-    metadata_in_zookeeper, origin, stored_metadata, stored_settings,
+    BootError, Booted, Start, between_brokers, boot, configured_budget_bytes, controller_listener, copied_metadata,
+    describe_startup, embedded_budget, is_new, metadata_in_zookeeper, origin, stored_metadata, stored_settings,
 };
 pub use interface::audit::{AuditAction, AuditEvent, Details as AuditDetails, Field as AuditField, LOG as AUDIT_LOG};
 pub use interface::diagnostics::Diagnostics;
@@ -80,8 +79,8 @@ pub use probe::{
 };
 pub use recovery::{PartitionFate, Recovery};
 pub use requests::client_metrics::{CLIENT_LABELS, decode as decode_client_metrics};
+pub use shard::Shard;
 pub use takeover::{
     Found, LastUser, begin_from, begin_in_zookeeper, catch_up, give_back, has_metadata, inspect, inspect_with,
     read_zookeeper,
 };
-pub use typed::{Booted, Shard, Swap, boot, boot_with_bucket, boot_with_budget, describe_startup};

@@ -1,7 +1,7 @@
 //! The damaged metadata log of the only voter: the refusal to start with it, and its offline repair.
 
 use crate::log_dir::has_metadata_log;
-use log::{Disk, DynDisk, Trust};
+use log::{DynDisk, Trust};
 use metadata::Image;
 use quorum::{Salvage, SalvageConfig, SnapshotId, Stored};
 use types::{NodeId, Text};
@@ -24,12 +24,12 @@ pub struct MetadataRepair {
 
 impl MetadataRepair {
     /// `None` if the log is intact, or if the node is not the only voter. Fails if records are lost. `voters` are the configured ones.
-    pub fn plan<D: Disk>(
-        disks: &[D],
+    pub fn plan(
+        disks: &[DynDisk],
         voters: &[NodeId],
         listener: Option<&Text>,
     ) -> Result<Option<MetadataRepair>, String> {
-        let Some(disk) = DynDisk::all(disks).into_iter().find(has_metadata_log) else { return Ok(None) };
+        let Some(disk) = disks.iter().find(|disk| has_metadata_log(disk)).cloned() else { return Ok(None) };
         let (cluster_id, node, _) = crate::recovery::identity(&disk)?;
         let config = SalvageConfig { node, voters, listener, trust: Trust::Killed };
         let Some(Salvage { findings, stored }) = Salvage::read(&disk, &config)? else { return Ok(None) };

@@ -8,7 +8,6 @@ use log::{Disk, DynDisk};
 use metadata::{FeatureLevelRecord, Image, PartitionRecord, Record, backup_history, upgrade, wire_version};
 use quorum::{Endpoint, SnapshotId, Stored, Voter};
 use std::collections::BTreeSet;
-use std::marker::PhantomData;
 use types::{NodeId, PartitionIndex, ProducerId, Text, Uuid};
 
 pub(crate) const SKIPPED_EPOCHS: i32 = 10_000;
@@ -26,7 +25,7 @@ pub enum PartitionFate {
 }
 
 /// A planned recovery. Nothing is written before `apply`.
-pub struct Recovery<D: Disk> {
+pub struct Recovery {
     pub cluster_id: String,
     pub node: NodeId,
     /// The end of this node's metadata log. Of several survivors, recover the one with the highest epoch, then offset.
@@ -44,16 +43,18 @@ pub struct Recovery<D: Disk> {
     pub was_voter: bool,
     has_used_bucket: bool,
     disk: DynDisk,
-    disk_type: PhantomData<D>,
     stored: Stored,
     voter: Voter,
     records: Vec<Record>,
 }
 
-impl<D: Disk> Recovery<D> {
+impl Recovery {
     /// `lost` defaults to all other voters.
-    pub fn plan(disks: &[D], listener: Option<&Text>, lost: Option<BTreeSet<NodeId>>) -> Result<Recovery<D>, String> {
-        let disks = &DynDisk::all(disks);
+    pub fn plan(
+        disks: &[DynDisk],
+        listener: Option<&Text>,
+        lost: Option<BTreeSet<NodeId>>,
+    ) -> Result<Recovery, String> {
         let Some(disk) = disks.iter().find(|disk| has_metadata_log(disk)) else {
             let places: Vec<String> = disks.iter().map(|disk| disk.describe("")).collect();
             return Err(format!(
@@ -99,7 +100,6 @@ impl<D: Disk> Recovery<D> {
             was_voter: voters.contains(&node),
             has_used_bucket: image.has_used_bucket(),
             disk: disk.clone(),
-            disk_type: PhantomData,
             stored,
             voter,
             records,

@@ -3,18 +3,18 @@
 
 use crate::cleaner::{CleanJob, Cleaned};
 use crate::recovery::verify::{Verified, VerifyJob};
-use crate::{Disk, DiskError, Error, SyncJob, Synced};
+use crate::{Disk, DiskError, DynDisk, Error, SyncJob, Synced};
 
 /// A blocking operation on one log.
-pub enum Job<D: Disk = crate::DynDisk> {
+pub enum Job {
     /// Makes appended records durable.
-    Sync(SyncJob<D>),
+    Sync(SyncJob),
     /// Removes files that nothing uses any more.
-    Remove(RemoveJob<D>),
+    Remove(RemoveJob),
     /// Verifies the data that the previous run left unsynced.
-    Verify(VerifyJob<D>),
+    Verify(VerifyJob),
     /// Keeps the latest record of each key.
-    Clean(CleanJob<D>),
+    Clean(CleanJob),
 }
 
 /// The outcome of a job.
@@ -26,7 +26,7 @@ pub enum JobDone {
     Cleaned(Result<Cleaned, Error>),
 }
 
-impl<D: Disk> Job<D> {
+impl Job {
     /// The kind of job, for progress reports and logs.
     #[must_use]
     pub fn name(&self) -> &'static str {
@@ -40,7 +40,7 @@ impl<D: Disk> Job<D> {
 
     /// The log directory that it accesses.
     #[must_use]
-    pub fn disk(&self) -> &D {
+    pub fn disk(&self) -> &DynDisk {
         match self {
             Job::Sync(job) => &job.disk,
             Job::Remove(job) => &job.disk,
@@ -62,20 +62,20 @@ impl<D: Disk> Job<D> {
 
 /// Removes files from a partition directory.
 #[derive(Debug)]
-pub struct RemoveJob<D> {
-    disk: D,
+pub struct RemoveJob {
+    disk: DynDisk,
     /// Synced first, so that the files that replace these are durable.
     directory: Option<String>,
     paths: Vec<String>,
 }
 
-impl<D: Disk> RemoveJob<D> {
-    pub(crate) fn files(disk: D, directory: &str, paths: Vec<String>) -> RemoveJob<D> {
+impl RemoveJob {
+    pub(crate) fn files(disk: DynDisk, directory: &str, paths: Vec<String>) -> RemoveJob {
         RemoveJob { disk, directory: Some(directory.to_owned()), paths }
     }
 
     /// For files that no recovery needs.
-    pub(crate) fn obsolete(disk: D, paths: Vec<String>) -> RemoveJob<D> {
+    pub(crate) fn obsolete(disk: DynDisk, paths: Vec<String>) -> RemoveJob {
         RemoveJob { disk, directory: None, paths }
     }
 

@@ -2,7 +2,7 @@
 
 use crate::disk::if_exists;
 use crate::recovery::index_check::unpadded_entries;
-use crate::{Disk, DiskFile, DiskResult, Open, names};
+use crate::{Disk, DiskFile, DiskResult, DynDisk, Open, names};
 use types::Offset;
 
 /// Exists in the root of a log directory from the first start after Kafka until all of its logs are recovered.
@@ -14,7 +14,7 @@ const TIME_ENTRY_BYTES: usize = 12;
 
 /// Whether Kafka had this partition open when it died. It extends both indexes of the active segment with zeros to
 /// `segment.index.bytes`, and trims them when it closes the segment.
-pub fn has_padded_indexes<D: Disk>(disk: &D, directory: &str) -> DiskResult<bool> {
+pub fn has_padded_indexes(disk: &DynDisk, directory: &str) -> DiskResult<bool> {
     let Some(base) = segments(disk, directory)?.pop() else { return Ok(false) };
     let Some(offsets) = padded_length(disk, &names::path(directory, base, names::INDEX))? else { return Ok(false) };
     let times = padded_length(disk, &names::path(directory, base, names::TIMEINDEX))?;
@@ -24,7 +24,7 @@ pub fn has_padded_indexes<D: Disk>(disk: &D, directory: &str) -> DiskResult<bool
 /// Records durably that Kafka wrote a partition last.
 ///
 /// The directory's [`TAKEOVER_MARKER`] cannot tell this: one offline partition keeps it while Vltava writes to the others.
-pub fn mark_inherited<D: Disk>(disk: &D, directory: &str) -> DiskResult<()> {
+pub fn mark_inherited(disk: &DynDisk, directory: &str) -> DiskResult<()> {
     // Only a gap between segments needs the marker. Recovery turns `.swap` files into segments.
     if segments(disk, directory)?.len() > 1 || disk.list(directory)?.iter().any(|name| name.ends_with(names::SWAP)) {
         disk.open(&format!("{directory}/{}", names::INHERITED), Open::Create)?;
@@ -34,7 +34,7 @@ pub fn mark_inherited<D: Disk>(disk: &D, directory: &str) -> DiskResult<()> {
 }
 
 /// Makes [`has_padded_indexes`] false until Kafka runs again, even if the partition cannot be recovered.
-pub fn trim_time_index<D: Disk>(disk: &D, directory: &str) -> DiskResult<()> {
+pub fn trim_time_index(disk: &DynDisk, directory: &str) -> DiskResult<()> {
     if let Some(active) = segments(disk, directory)?.pop()
         && has_padded_indexes(disk, directory)?
     {
@@ -45,13 +45,13 @@ pub fn trim_time_index<D: Disk>(disk: &D, directory: &str) -> DiskResult<()> {
     Ok(())
 }
 
-fn segments<D: Disk>(disk: &D, directory: &str) -> DiskResult<Vec<Offset>> {
+fn segments(disk: &DynDisk, directory: &str) -> DiskResult<Vec<Offset>> {
     let list = disk.list(directory)?;
     let files = list.iter().filter_map(|name| names::parse(name));
     Ok(files.filter(|(_, suffix)| *suffix == names::LOG).map(|(base, _)| base).collect())
 }
 
-fn padded_length<D: Disk>(disk: &D, path: &str) -> DiskResult<Option<u64>> {
+fn padded_length(disk: &DynDisk, path: &str) -> DiskResult<Option<u64>> {
     let Some(file) = if_exists(disk.open(path, Open::Read))? else { return Ok(None) };
     let length = file.length()?;
     if length < PADDED_BYTES_MIN {

@@ -9,7 +9,7 @@ use crate::remote::RemoteState;
 use crate::repair::Anchor;
 use crate::segment::{PartitionDir, Segment};
 use crate::state::{Cleaning, Deletions, Durability, OpenFiles, ProducerSchedule, TailCache, Verification};
-use crate::{Config, Disk, Error, Open, checkpoint, names};
+use crate::{Config, Disk, DynDisk, DynFile, Error, FilePath, Open, checkpoint, names};
 use std::sync::Arc;
 use types::{LeaderEpoch, Now, Offset, Timestamp, Uuid};
 
@@ -21,12 +21,12 @@ pub struct Identity {
     pub topic: Uuid,
 }
 
-pub struct Log<D: Disk = crate::DynDisk> {
-    pub(crate) disk: D,
+pub struct Log {
+    pub(crate) disk: DynDisk,
     pub(crate) identity: Identity,
     pub(crate) config: Arc<Config>,
     /// Ascending by base offset, never empty; the last is the active one, which is written to.
-    pub(crate) segments: Vec<Segment<D::File>>,
+    pub(crate) segments: Vec<Segment>,
     /// Below the first segment if the oldest records are only in remote storage.
     pub(crate) start: Offset,
     pub(crate) end: Offset,
@@ -51,12 +51,12 @@ pub struct Log<D: Disk = crate::DynDisk> {
     pub(crate) open_files: OpenFiles,
     pub(crate) gate: Gate,
     /// Allocated on first use, because most logs never need it.
-    pub(crate) remote: Option<Box<RemoteState<D::File>>>,
+    pub(crate) remote: Option<Box<RemoteState>>,
 }
 
-impl<D: Disk> Log<D> {
+impl Log {
     /// A new, empty log. Nothing is written before its first append.
-    pub fn create(disk: D, identity: Identity, config: Arc<Config>, now: Now) -> Log<D> {
+    pub fn create(disk: DynDisk, identity: Identity, config: Arc<Config>, now: Now) -> Log {
         Log {
             disk,
             identity,
@@ -147,8 +147,12 @@ impl<D: Disk> Log<D> {
     /// The full path of the segment that holds `offset`, or would.
     #[must_use]
     pub fn describe_segment(&self, offset: Offset) -> String {
+        self.segment_path(offset).to_string()
+    }
+
+    pub(crate) fn segment_path(&self, offset: Offset) -> FilePath {
         let base = self.segments[self.segment_of(offset)].base;
-        crate::segment::log_path(Self::partition_dir(&self.disk, &self.identity), base).to_string()
+        crate::segment::log_path(Self::partition_dir(&self.disk, &self.identity), base)
     }
 
     /// The epoch of the newest record.
@@ -271,11 +275,11 @@ impl<D: Disk> Log<D> {
         if self.active_ref().bytes > 0 { self.roll(now.wall) } else { Ok(()) }
     }
 
-    pub(crate) fn active(&mut self) -> &mut Segment<D::File> {
+    pub(crate) fn active(&mut self) -> &mut Segment {
         self.segments.last_mut().expect("a log always has an active segment")
     }
 
-    pub(crate) fn active_ref(&self) -> &Segment<D::File> {
+    pub(crate) fn active_ref(&self) -> &Segment {
         self.segments.last().expect("a log always has an active segment")
     }
 
@@ -289,7 +293,7 @@ impl<D: Disk> Log<D> {
         self.segments.get(at + 1).map_or(self.end, |next| next.base)
     }
 
-    pub(crate) fn partition_dir<'a>(disk: &'a D, identity: &'a Identity) -> PartitionDir<'a, D> {
+    pub(crate) fn partition_dir<'a>(disk: &'a DynDisk, identity: &'a Identity) -> PartitionDir<'a> {
         PartitionDir { disk, path: &identity.folder }
     }
 
@@ -311,7 +315,7 @@ impl<D: Disk> Log<D> {
     }
 
     /// The `.log` file of segment `at`, opened if necessary. Only a few sealed segments stay open.
-    pub(crate) fn file(&mut self, at: usize) -> Result<D::File, Error> {
+    pub(crate) fn file(&mut self, at: usize) -> Result<DynFile, Error> {
         let sealed = at + 1 < self.segments.len();
         let how = if sealed { Open::Read } else { Open::Write };
         let segment = &mut self.segments[at];

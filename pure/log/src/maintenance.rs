@@ -8,15 +8,15 @@ use types::{Instant, Now, Timestamp};
 /// Index entries are written when this many are buffered, or when the log is idle.
 const UNWRITTEN_ENTRIES_MAX: u32 = 32;
 
-impl<D: Disk> Log<D> {
+impl Log {
     /// Writes buffered state and starts the jobs that are due. Call it about once a second while the log is in use, and
     /// otherwise at `next_tick`.
-    pub fn tick(&mut self, now: Now, jobs: &mut Vec<Job<D>>) -> Result<(), Error> {
+    pub fn tick(&mut self, now: Now, jobs: &mut Vec<Job>) -> Result<(), Error> {
         self.tick_within(now, jobs, &mut { usize::MAX })
     }
 
     /// As `tick`. Retention deletes at most `segments_left` segments, and subtracts them from it.
-    pub fn tick_within(&mut self, now: Now, jobs: &mut Vec<Job<D>>, segments_left: &mut usize) -> Result<(), Error> {
+    pub fn tick_within(&mut self, now: Now, jobs: &mut Vec<Job>, segments_left: &mut usize) -> Result<(), Error> {
         let maintained = self.maintain(now, jobs);
         // Deleting is what frees a full disk, so it must not wait for writes that need space.
         if matches!(maintained, Ok(()) | Err(Error::Full(_))) {
@@ -60,7 +60,7 @@ impl<D: Disk> Log<D> {
         deadlines.into_iter().flatten().min()
     }
 
-    fn maintain(&mut self, now: Now, jobs: &mut Vec<Job<D>>) -> Result<(), Error> {
+    fn maintain(&mut self, now: Now, jobs: &mut Vec<Job>) -> Result<(), Error> {
         if self.needs_arrivals_retry() {
             self.durability.sealed_changed();
         }
@@ -140,7 +140,7 @@ impl<D: Disk> Log<D> {
     }
 
     /// Applies the result of one of this log's jobs.
-    pub fn job_done(&mut self, now: Now, done: JobDone, jobs: &mut Vec<Job<D>>) -> Result<(), Error> {
+    pub fn job_done(&mut self, now: Now, done: JobDone, jobs: &mut Vec<Job>) -> Result<(), Error> {
         match done {
             JobDone::Synced(synced) => self.sync_done(synced),
             // Files that could not be removed are removed at the next startup.

@@ -4,7 +4,7 @@
 use crate::message::ReplicaKey;
 use crate::storage::PARTITION_DIRECTORY;
 use bytes::{Buf, BufMut};
-use log::{Disk, DiskFile, Open};
+use log::{Disk, DiskFile, DynDisk, Open};
 use std::collections::BTreeMap;
 use types::{NodeId, Offset, Uuid};
 
@@ -52,13 +52,13 @@ impl Acknowledged {
         entries.collect::<Option<_>>().map(Acknowledged)
     }
 
-    pub fn load<D: Disk>(disk: &D) -> Acknowledged {
+    pub fn load(disk: &DynDisk) -> Acknowledged {
         let bytes = disk.read_small(&path(), FILE_BYTES_MAX).unwrap_or_default();
         Acknowledged::decode(&mut &bytes[..]).filter(|it| bytes.starts_with(&it.with_checksum())).unwrap_or_default()
     }
 
     /// Overwrites the file in place. Replacing it would wait for a busy disk, on the thread that runs elections.
-    pub fn store<D: Disk>(&self, disk: &D) -> log::DiskResult<()> {
+    pub fn store(&self, disk: &DynDisk) -> log::DiskResult<()> {
         disk.open(&path(), Open::Create)?.write_at(0, &[&self.with_checksum()])
     }
 
@@ -95,10 +95,10 @@ mod tests {
         stored.raise(ReplicaKey { id: NodeId(1), directory: Uuid([1; 16]) }, Offset(7));
         disk.create_folder(PARTITION_DIRECTORY).expect("the disk works");
         for position in 0..stored.with_checksum().len() as u64 {
-            stored.store(&disk).expect("the disk works");
-            assert_eq!(Acknowledged::load(&disk), stored);
+            stored.store(&DynDisk::new(&disk)).expect("the disk works");
+            assert_eq!(Acknowledged::load(&DynDisk::new(&disk)), stored);
             disk.rot(&path(), position, 1);
-            assert_eq!(Acknowledged::load(&disk), Acknowledged::default());
+            assert_eq!(Acknowledged::load(&DynDisk::new(&disk)), Acknowledged::default());
         }
     }
 }

@@ -5,7 +5,7 @@
 //! acknowledged them, and must not vote. Any lower values are true too, so only a decrease is synced.
 
 use crate::storage::PARTITION_DIRECTORY;
-use log::{Disk, DiskFile, DiskResult, Open};
+use log::{Disk, DiskFile, DiskResult, DynDisk, Open};
 use types::Offset;
 
 const DIGITS: usize = 20;
@@ -22,7 +22,7 @@ pub(crate) fn path() -> String {
 
 impl Checkpoint {
     /// Earlier releases write only the first field. A damaged file proves nothing, and must not condemn an intact log.
-    pub fn load<D: Disk>(disk: &D) -> Checkpoint {
+    pub fn load(disk: &DynDisk) -> Checkpoint {
         let bytes = disk.read_small(&path(), 3 * DIGITS).unwrap_or_default();
         let mut fields =
             bytes.chunks(DIGITS).map(|digits| Offset(String::from_utf8_lossy(digits).parse().unwrap_or(0)));
@@ -37,7 +37,7 @@ impl Checkpoint {
     }
 
     /// Overwrites a fixed width in place. Replacing the file would wait for a busy disk, on the thread that runs elections.
-    pub fn update<D: Disk>(&mut self, disk: &D, new: Checkpoint) -> DiskResult<()> {
+    pub fn update(&mut self, disk: &DynDisk, new: Checkpoint) -> DiskResult<()> {
         if new != *self {
             let file = disk.open(&path(), Open::Create)?;
             file.write_at(0, &[&new.encode()])?;

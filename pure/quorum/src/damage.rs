@@ -8,7 +8,7 @@ use crate::message::SnapshotId;
 use crate::state_file::ElectionState;
 use crate::storage::PARTITION_DIRECTORY;
 use crate::{committed, peers, snapshot, state_file};
-use log::{Disk, DiskResult, Trust};
+use log::{Disk, DiskResult, DynDisk, Trust};
 use record::{Batches, Header, Invalid};
 use types::{LeaderEpoch, Offset};
 
@@ -17,7 +17,7 @@ pub const REPAIRING: &str = "__cluster_metadata-0/vltava_repairing";
 pub(crate) const EPOCHS: &str = "leader-epoch-checkpoint";
 
 /// What is wrong with the newest snapshot or the records after it.
-pub(crate) fn find<D: Disk>(disk: &D, trust: Trust) -> Result<Option<String>, String> {
+pub(crate) fn find(disk: &DynDisk, trust: Trust) -> Result<Option<String>, String> {
     let mut end = SnapshotId::START;
     if let Some(id) = snapshot::list(disk)?.pop() {
         let path = snapshot::path(id);
@@ -79,13 +79,13 @@ pub(crate) fn intact_batches(bytes: &[u8]) -> impl Iterator<Item = (Header, usiz
 }
 
 /// Whether there is another node to fetch the log from.
-pub(crate) fn has_other_voters<D: Disk>(disk: &D, config: &Config) -> bool {
+pub(crate) fn has_other_voters(disk: &DynDisk, config: &Config) -> bool {
     let leader = state_file::load(disk).ok().and_then(|stored| stored.leader);
     leader.is_some_and(|leader| leader != config.node) || !peers::load(disk).is_empty()
 }
 
 /// Makes the node abstain from elections until it has fetched the log again.
-pub fn begin_repair<D: Disk>(disk: &D) -> DiskResult<()> {
+pub fn begin_repair(disk: &DynDisk) -> DiskResult<()> {
     for (directory, parent) in [(PARTITION_DIRECTORY, ""), (REPAIRING, PARTITION_DIRECTORY)] {
         if !disk.exists(directory) {
             disk.create_folder(directory)?;
@@ -96,7 +96,7 @@ pub fn begin_repair<D: Disk>(disk: &D) -> DiskResult<()> {
 }
 
 /// Moves the log and its snapshots into `REPAIRING`. The epoch and the vote stay.
-pub(crate) fn set_aside<D: Disk>(disk: &D) -> DiskResult<()> {
+pub(crate) fn set_aside(disk: &DynDisk) -> DiskResult<()> {
     begin_repair(disk)?;
     for name in disk.list(PARTITION_DIRECTORY)?.iter().filter(|name| is_of_log(name)) {
         let (from, to) = (format!("{PARTITION_DIRECTORY}/{name}"), format!("{REPAIRING}/{name}"));
@@ -114,7 +114,7 @@ pub(crate) fn is_of_log(name: &str) -> bool {
 }
 
 /// Sets a corrupt `quorum-state` aside, if other voters can elect a leader meanwhile. Returns a note for the operator.
-pub(crate) fn set_aside_vote<D: Disk>(disk: &D, config: &Config) -> Result<Option<String>, String> {
+pub(crate) fn set_aside_vote(disk: &DynDisk, config: &Config) -> Result<Option<String>, String> {
     if !state_file::is_corrupt(disk) || !has_other_voters(disk, config) {
         return Ok(None);
     }
@@ -126,7 +126,7 @@ pub(crate) fn set_aside_vote<D: Disk>(disk: &D, config: &Config) -> Result<Optio
 }
 
 /// Returns the directory that keeps the damaged files, if there are any.
-pub(crate) fn end_repair<D: Disk>(disk: &D, end: Offset) -> DiskResult<Option<String>> {
+pub(crate) fn end_repair(disk: &DynDisk, end: Offset) -> DiskResult<Option<String>> {
     let kept = format!("{PARTITION_DIRECTORY}/before-repair-{end}");
     let is_kept = disk.exists(REPAIRING) && !disk.list(REPAIRING)?.is_empty() && !disk.exists(&kept);
     if is_kept { disk.rename(REPAIRING, &kept) } else { disk.remove_folder(REPAIRING) }?;
@@ -135,12 +135,12 @@ pub(crate) fn end_repair<D: Disk>(disk: &D, end: Offset) -> DiskResult<Option<St
 }
 
 /// In ascending order.
-pub(crate) fn segments<D: Disk>(disk: &D) -> Result<Vec<String>, String> {
+pub(crate) fn segments(disk: &DynDisk) -> Result<Vec<String>, String> {
     let names = disk.list(PARTITION_DIRECTORY).map_err(|error| error.to_string())?;
     Ok(names.iter().filter(|name| name.ends_with(".log")).map(|name| format!("{PARTITION_DIRECTORY}/{name}")).collect())
 }
 
-pub(crate) fn read<D: Disk>(disk: &D, path: &str) -> Result<Vec<u8>, String> {
+pub(crate) fn read(disk: &DynDisk, path: &str) -> Result<Vec<u8>, String> {
     // A segment may exceed the largest snapshot by its last batch.
     disk.read_small(path, 2 * snapshot::BYTES_MAX).map_err(|error| error.to_string())
 }

@@ -49,7 +49,6 @@ use crate::message::{
 };
 use crate::quorum::{Purpose, Quorum, Sent, Standing};
 use crate::role::{Ballot, Role};
-use log::Disk;
 use std::collections::BTreeSet;
 use types::{ErrorCode, NodeId, Now, Offset};
 
@@ -60,7 +59,7 @@ const SUCCESSION_MS: u64 = 60;
 /// How long a node that has just started waits for the last pre-votes once it has a majority.
 const OBJECTION_MS: u64 = 100;
 
-impl<D: Disk> Quorum<D> {
+impl Quorum {
     pub(crate) fn on_vote(&mut self, now: Now, token: u64, vote: &Vote) {
         let error = self.check_vote(now, vote);
         let granted = error.is_ok() && if vote.pre_vote { self.would_grant(now, vote) } else { self.grant(now, vote) };

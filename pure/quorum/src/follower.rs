@@ -21,7 +21,7 @@ const UPDATE_MS: u64 = 1000;
 /// The leader may have a shorter fetch timeout than this node, as while that setting is being raised.
 const KEEPALIVE_MS_MAX: u64 = 1000;
 
-impl<D: Disk> Quorum<D> {
+impl Quorum {
     fn following(&mut self) -> Option<&mut FollowerState> {
         let Role::Follower(following) = &mut self.role else { return None };
         Some(following)

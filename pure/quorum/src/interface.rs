@@ -3,7 +3,7 @@
 use crate::message::{Endpoint, LeaderView, Request, Response, SnapshotId};
 use crate::storage::Entry;
 use bytes::Bytes;
-use log::{Disk, Job, JobDone};
+use log::{Job, JobDone};
 use types::{LeaderEpoch, NodeId, Offset};
 
 /// An event for the quorum.
@@ -34,13 +34,13 @@ pub struct Peer {
 }
 
 /// An action or notification for the caller.
-pub enum Output<D: Disk = log::DynDisk> {
+pub enum Output {
     /// Send the request; `Response` or `Failed` follows.
     Send { to: Peer, request: Request, token: u64 },
     /// Send the response to the request with the token.
     Reply { token: u64, response: Response },
     /// Run the job on another thread; `JobDone` follows.
-    Job(Job<D>),
+    Job(Job),
     /// Replace all applied state with the snapshot's.
     LoadSnapshot { id: SnapshotId, records: Vec<Bytes> },
     /// Committed records, in order and exactly once, from the snapshot or the log start on. Control records are

@@ -33,7 +33,6 @@ use crate::role::{LeaderState, Parked, Progress, Role, Waiting};
 use crate::storage::{Fit, StorageError};
 use crate::voters::Voter;
 use bytes::Bytes;
-use log::Disk;
 use record::{Builder, Template};
 use types::limits::{METADATA_FETCHES_PARKED_MAX, METADATA_OBSERVERS_MAX};
 use types::{ErrorCode, Instant, LeaderEpoch, NodeId, Now, Offset, Timestamp, Uuid};
@@ -57,7 +56,7 @@ impl LeaderState {
     }
 }
 
-impl<D: Disk> Quorum<D> {
+impl Quorum {
     pub(crate) fn leading(&mut self) -> Option<&mut LeaderState> {
         let Role::Leader(leading) = &mut self.role else { return None };
         Some(leading)

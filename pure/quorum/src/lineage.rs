@@ -7,7 +7,6 @@ use crate::message::{Fetch, FetchResponse};
 use crate::quorum::Quorum;
 use crate::storage::StorageError;
 use crate::voters::VoterSet;
-use log::Disk;
 use record::Batches;
 use types::{LeaderEpoch, Offset, Timestamp};
 
@@ -29,7 +28,7 @@ impl BatchId {
     }
 }
 
-impl<D: Disk> Quorum<D> {
+impl Quorum {
     /// The first fetch after a start requests the last committed batch again.
     pub(crate) fn verifying_fetch(&self) -> Option<Fetch> {
         let own = self.unverified?;

@@ -7,7 +7,7 @@ use crate::snapshot;
 use crate::storage::PARTITION_DIRECTORY;
 use crate::voters::{Voter, VoterSet};
 use bytes::Bytes;
-use log::Disk;
+use log::{Disk, DynDisk};
 use record::{Batches, ControlType, Header};
 use types::limits::DECOMPRESSED_BATCH_BYTES_MAX;
 use types::{LeaderEpoch, Offset, Text, Timestamp};
@@ -59,12 +59,12 @@ impl Stored {
 }
 
 /// The controller's records in the log of a stopped node.
-pub fn read_at_rest<D: Disk>(disk: &D) -> Result<Vec<Bytes>, String> {
+pub fn read_at_rest(disk: &DynDisk) -> Result<Vec<Bytes>, String> {
     Ok(read_stored(disk, None)?.records)
 }
 
 /// Reads the whole log. `listener` chooses among the endpoints of voters that have several.
-pub fn read_stored<D: Disk>(disk: &D, listener: Option<&Text>) -> Result<Stored, String> {
+pub fn read_stored(disk: &DynDisk, listener: Option<&Text>) -> Result<Stored, String> {
     if disk.exists(damage::REPAIRING) {
         let kept = disk.describe(damage::REPAIRING);
         return Err(format!("this node's metadata log was damaged or lost, and is not fetched again yet; see {kept}"));
@@ -95,14 +95,14 @@ const STAGING_DIRECTORY: &str = "__cluster_metadata.making";
 
 /// Atomically creates a metadata log from the records of another metadata store, as a snapshot before its first offset.
 /// Every voter must start with the same records.
-pub fn begin_with<D: Disk>(disk: &D, records: impl IntoIterator<Item = Bytes>) -> Result<(), String> {
+pub fn begin_with(disk: &DynDisk, records: impl IntoIterator<Item = Bytes>) -> Result<(), String> {
     begin_at(disk, IMPORTED, [], records)
 }
 
 /// Like `begin_with`, for a log that another metadata store kept up to `id` and that `voters` continue. Removes any
 /// existing log.
-pub fn begin_at<D: Disk>(
-    disk: &D,
+pub fn begin_at(
+    disk: &DynDisk,
     id: SnapshotId,
     voters: impl IntoIterator<Item = Voter>,
     records: impl IntoIterator<Item = Bytes>,
@@ -121,7 +121,7 @@ pub fn begin_at<D: Disk>(
 }
 
 /// Removes a metadata log that was migrated to another metadata store.
-pub fn remove<D: Disk>(disk: &D) -> Result<(), String> {
+pub fn remove(disk: &DynDisk) -> Result<(), String> {
     let removed = disk
         .remove_folder(STAGING_DIRECTORY)
         .and_then(|()| disk.rename(PARTITION_DIRECTORY, STAGING_DIRECTORY))

@@ -14,7 +14,6 @@ use crate::message::{Call, Fetch, ReplicaKey, Response};
 use crate::quorum::{Purpose, Quorum, Standing};
 use crate::role::Role;
 use bytes::{Buf, Bytes};
-use log::Disk;
 use std::collections::BTreeSet;
 use types::{ErrorCode, NodeId, Offset};
 
@@ -56,7 +55,7 @@ pub(crate) struct OlderCopies {
     has_leader_report: bool,
 }
 
-impl<D: Disk> Quorum<D> {
+impl Quorum {
     /// Whether the response to this call should carry the responder's `progress_report`.
     #[must_use]
     pub fn wants_progress_report(&self, call: &Call) -> bool {

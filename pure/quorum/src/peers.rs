@@ -3,7 +3,7 @@
 
 use crate::message::Endpoint;
 use crate::storage::PARTITION_DIRECTORY;
-use log::{Disk, DiskResult};
+use log::{Disk, DiskResult, DynDisk};
 
 const BYTES_MAX: usize = 64 << 10;
 
@@ -11,7 +11,7 @@ fn path() -> String {
     format!("{PARTITION_DIRECTORY}/.vltava_peers")
 }
 
-pub(crate) fn load<D: Disk>(disk: &D) -> Vec<Endpoint> {
+pub(crate) fn load(disk: &DynDisk) -> Vec<Endpoint> {
     let endpoint = |line: &str| {
         let (host, port) = line.split_once(' ')?;
         Some(Endpoint { host: host.into(), port: port.parse().ok()? })
@@ -20,7 +20,7 @@ pub(crate) fn load<D: Disk>(disk: &D) -> Vec<Endpoint> {
     String::from_utf8_lossy(&bytes).lines().filter_map(endpoint).collect()
 }
 
-pub(crate) fn store<D: Disk>(disk: &D, peers: &[Endpoint]) -> DiskResult<()> {
+pub(crate) fn store(disk: &DynDisk, peers: &[Endpoint]) -> DiskResult<()> {
     let lines: String = peers.iter().map(|peer| format!("{} {}\n", peer.host, peer.port)).collect();
     disk.write_small(&path(), lines.as_bytes(), true)
 }

@@ -12,7 +12,7 @@ use crate::role::{FollowerState, Role, Waiting};
 use crate::state_file::{self, ElectionState};
 use crate::storage::{Storage, StorageError};
 use crate::voters::Voter;
-use log::{Disk, JobDone, Trust};
+use log::{Disk, DynDisk, JobDone, Trust};
 use std::collections::{BTreeMap, BTreeSet};
 use types::{ErrorCode, Instant, LeaderEpoch, NodeId, Now, Offset, Rng};
 
@@ -58,10 +58,10 @@ pub(crate) struct Sent {
 }
 
 /// One node of the metadata quorum.
-pub struct Quorum<D: Disk = log::DynDisk> {
+pub struct Quorum {
     pub(crate) config: Config,
-    pub(crate) disk: D,
-    pub(crate) storage: Storage<D>,
+    pub(crate) disk: DynDisk,
+    pub(crate) storage: Storage,
     pub(crate) rng: Rng,
     pub(crate) epoch: LeaderEpoch,
     /// The candidate that this node voted for in this epoch.
@@ -74,7 +74,7 @@ pub struct Quorum<D: Disk = log::DynDisk> {
     pub(crate) applied: Offset,
     pub(crate) sent: BTreeMap<u64, Sent>,
     next_token: u64,
-    pub(crate) outputs: Vec<Output<D>>,
+    pub(crate) outputs: Vec<Output>,
     tick_at: Instant,
     /// A fatal error has stopped the node.
     pub(crate) failed: bool,
@@ -133,9 +133,9 @@ const DEFERRALS: u8 = 3;
 const TICK_MS: u64 = 1000;
 const STEPS_MAX: usize = 8;
 
-impl<D: Disk> Quorum<D> {
+impl Quorum {
     /// Opens the stored log and state. The only voter becomes the leader at once, and commits and delivers its log.
-    pub fn open(disk: D, mut config: Config, now: Now, trust: Trust, rng: Rng) -> Result<Quorum<D>, String> {
+    pub fn open(disk: DynDisk, mut config: Config, now: Now, trust: Trust, rng: Rng) -> Result<Quorum, String> {
         let mut opened = Storage::open(disk.clone(), &config, now, trust)?;
         opened.notes.extend(damage::set_aside_vote(&disk, &config)?);
         let mut storage = opened.storage;
@@ -252,7 +252,7 @@ impl<D: Disk> Quorum<D> {
         self.drive(now);
     }
 
-    pub fn take_outputs(&mut self) -> Vec<Output<D>> {
+    pub fn take_outputs(&mut self) -> Vec<Output> {
         std::mem::take(&mut self.outputs)
     }
 
@@ -415,7 +415,7 @@ impl<D: Disk> Quorum<D> {
         self.storage.voters().iter().filter(|voter| voter.id != self.config.node)
     }
 
-    pub(crate) fn push(&mut self, output: Output<D>) {
+    pub(crate) fn push(&mut self, output: Output) {
         // State that could not be persisted must not be revealed.
         if !self.failed {
             self.outputs.push(output);
@@ -584,7 +584,7 @@ impl<D: Disk> Quorum<D> {
 }
 
 /// A member of a static quorum that starts without its voter list would elect itself and split the cluster.
-fn refuse_lone_static_voter<D: Disk>(disk: &D, config: &Config, saved: ElectionState) -> Result<(), String> {
+fn refuse_lone_static_voter(disk: &DynDisk, config: &Config, saved: ElectionState) -> Result<(), String> {
     let is_alone = matches!(&config.voters[..], [only] if only.id == config.node);
     let mut known = state_file::static_voters(disk)?.into_iter().chain(saved.leader);
     match known.find(|id| is_alone && *id != config.node) {

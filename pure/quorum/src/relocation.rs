@@ -10,7 +10,6 @@ use crate::quorum::{Purpose, Quorum};
 use crate::role::{Role, Waiting};
 use crate::state_file::ElectionState;
 use crate::voters::{Voter, VoterSet};
-use log::Disk;
 use std::collections::BTreeMap;
 use types::{ErrorCode, LeaderEpoch, NodeId, Now, Offset};
 
@@ -65,7 +64,7 @@ impl Relocation {
     }
 }
 
-impl<D: Disk> Quorum<D> {
+impl Quorum {
     /// Whether this voter started at another address than the log records for it, and still does.
     #[must_use]
     pub fn has_moved(&self) -> bool {

@@ -7,7 +7,7 @@ use crate::storage::PARTITION_DIRECTORY;
 use crate::voters::{Voter, VoterSet};
 use crate::{snapshot, state_file};
 use bytes::Bytes;
-use log::Disk;
+use log::{Disk, DynDisk};
 use record::{Batches, Builder, Header, Template};
 use types::limits::DECOMPRESSED_BATCH_BYTES_MAX;
 use types::{LeaderEpoch, NodeId, Text, Timestamp};
@@ -18,13 +18,13 @@ const SKIPPED_EPOCHS: i32 = 10_000;
 const SKIPPED_OFFSETS: i64 = 1_000_000_000;
 
 /// The listener name of the newest voter set; none in a static quorum.
-pub fn recorded_listener<D: Disk>(disk: &D) -> Result<Option<Text>, String> {
+pub fn recorded_listener(disk: &DynDisk) -> Result<Option<Text>, String> {
     Ok(read_stored(disk, None)?.voters.map(|voters| voters.listener().clone()))
 }
 
 /// Renames the listener in every voter set that has none of this name. Offsets and epochs stay, so each node can be repaired on its
 /// own. Files are replaced atomically and oldest first: after an interruption the newest set still shows the old name.
-pub fn rename_listener<D: Disk>(disk: &D, listener: &Text) -> Result<(), String> {
+pub fn rename_listener(disk: &DynDisk, listener: &Text) -> Result<(), String> {
     for name in log_files(disk)? {
         let path = format!("{PARTITION_DIRECTORY}/{name}");
         let before = disk.read_small(&path, snapshot::BYTES_MAX).map_err(|error| error.to_string())?;
@@ -50,7 +50,7 @@ pub fn rename_listener<D: Disk>(disk: &D, listener: &Text) -> Result<(), String>
 }
 
 /// The snapshots, then the segments, each oldest first.
-fn log_files<D: Disk>(disk: &D) -> Result<Vec<String>, String> {
+fn log_files(disk: &DynDisk) -> Result<Vec<String>, String> {
     let mut names = disk.list(PARTITION_DIRECTORY).map_err(|error| error.to_string())?;
     names.retain(|name| name.ends_with(".checkpoint") || name.ends_with(".log"));
     names.sort_by_key(|name| name.ends_with(".log"));
@@ -77,7 +77,7 @@ fn renamed(header: &Header, batch: &[u8], listener: &Text) -> Result<Option<Byte
 }
 
 /// The ids of the voters, also in a static quorum.
-pub fn voter_ids<D: Disk>(disk: &D, stored: &Stored) -> Result<Vec<NodeId>, String> {
+pub fn voter_ids(disk: &DynDisk, stored: &Stored) -> Result<Vec<NodeId>, String> {
     match &stored.voters {
         Some(voters) => Ok(voters.iter().map(|voter| voter.id).collect()),
         None => state_file::static_voters(disk),
@@ -86,8 +86,8 @@ pub fn voter_ids<D: Disk>(disk: &D, stored: &Stored) -> Result<Vec<NodeId>, Stri
 
 /// Makes `voter` the only voter and `records` the committed state, in one atomic write of a snapshot. Returns the directory that
 /// keeps a copy of the previous log.
-pub fn force_voter<D: Disk>(
-    disk: &D,
+pub fn force_voter(
+    disk: &DynDisk,
     stored: &Stored,
     voter: Voter,
     records: impl IntoIterator<Item = Bytes>,

@@ -3,7 +3,7 @@
 //! A node must still be able to vote and append metadata then. Otherwise it could not start, and no topic could be
 //! deleted to free space.
 
-use log::{Disk, DiskError, DiskFile, ErrorKind, Open};
+use log::{Disk, DiskError, DiskFile, DynDisk, ErrorKind, Open};
 use types::Rng;
 
 const NAME: &str = ".vltava_reserve";
@@ -13,14 +13,14 @@ const PIECE_BYTES: u64 = 4 << 10;
 /// The file is created only if this much is free, so that it does not fill the disk itself.
 const FREE_BYTES_MIN: u64 = 16 * BYTES;
 
-pub(crate) struct Reserve<D: Disk> {
-    disk: D,
+pub(crate) struct Reserve {
+    disk: DynDisk,
     bytes: u64,
 }
 
-impl<D: Disk> Reserve<D> {
+impl Reserve {
     /// Opens what remains of an earlier run's reserve.
-    pub fn find(disk: D) -> Reserve<D> {
+    pub fn find(disk: DynDisk) -> Reserve {
         let length = disk.open(NAME, Open::Read).and_then(|file| file.length());
         Reserve { disk, bytes: length.unwrap_or(0) }
     }

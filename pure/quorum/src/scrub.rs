@@ -4,13 +4,13 @@ use crate::message::SnapshotId;
 use crate::quorum::Quorum;
 use crate::snapshot;
 use log::repair::{self, Progress, ScrubCursor};
-use log::{Disk, DiskFile, DiskResult, ErrorKind, Open};
+use log::{Disk, DiskFile, DiskResult, DynDisk, ErrorKind, Open};
 use types::Offset;
 
 /// One step of a scrub, which runs on any thread. `Quorum::continue_scrub` takes the result.
-pub enum Scrub<D: Disk = log::DynDisk> {
-    Log(Box<repair::Scrub<D>>),
-    Snapshot(D, SnapshotId),
+pub enum Scrub {
+    Log(Box<repair::Scrub>),
+    Snapshot(DynDisk, SnapshotId),
 }
 
 #[derive(Debug)]
@@ -19,9 +19,9 @@ pub enum Scrubbed {
     Snapshot { id: SnapshotId, is_damaged: bool },
 }
 
-impl<D: Disk> Scrub<D> {
+impl Scrub {
     #[must_use]
-    pub fn disk(&self) -> &D {
+    pub fn disk(&self) -> &DynDisk {
         match self {
             Scrub::Log(scrub) => &scrub.disk,
             Scrub::Snapshot(disk, _) => disk,
@@ -44,7 +44,7 @@ impl<D: Disk> Scrub<D> {
     }
 }
 
-fn read_uncached<D: Disk>(disk: &D, path: &str) -> DiskResult<Vec<u8>> {
+fn read_uncached(disk: &DynDisk, path: &str) -> DiskResult<Vec<u8>> {
     let file = disk.open(path, Open::Read)?;
     let mut bytes = vec![0; usize::try_from(file.length()?).unwrap_or(usize::MAX).min(snapshot::BYTES_MAX)];
     let count = file.read_uncached(0, &mut bytes)?;
@@ -52,15 +52,15 @@ fn read_uncached<D: Disk>(disk: &D, path: &str) -> DiskResult<Vec<u8>> {
     Ok(bytes)
 }
 
-impl<D: Disk> Quorum<D> {
+impl Quorum {
     /// `None` if nothing is stored.
     #[must_use]
-    pub fn start_scrub(&self) -> Option<Scrub<D>> {
+    pub fn start_scrub(&self) -> Option<Scrub> {
         self.scrub_from(ScrubCursor::at(Offset::ZERO))
     }
 
     /// Returns the next step, if any. Fails with the damage that it has found; `wants_snapshot` then holds.
-    pub fn continue_scrub(&mut self, scrubbed: Scrubbed) -> Result<Option<Scrub<D>>, String> {
+    pub fn continue_scrub(&mut self, scrubbed: Scrubbed) -> Result<Option<Scrub>, String> {
         let finding = match scrubbed {
             Scrubbed::Log(scrubbed) if scrubbed.has_stalled() => return Ok(None),
             Scrubbed::Log(scrubbed) => match self.storage.log().scrubbed(scrubbed) {
@@ -77,7 +77,7 @@ impl<D: Disk> Quorum<D> {
         Err(finding)
     }
 
-    fn scrub_from(&self, cursor: ScrubCursor) -> Option<Scrub<D>> {
+    fn scrub_from(&self, cursor: ScrubCursor) -> Option<Scrub> {
         let log = self.storage.log();
         let snapshot = || Some(Scrub::Snapshot(log.disk().clone(), self.storage.snapshot()?));
         log.scrub(cursor).map(|scrub| Scrub::Log(Box::new(scrub))).or_else(snapshot)

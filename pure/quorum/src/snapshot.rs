@@ -7,7 +7,7 @@ use crate::offline::Stored;
 use crate::storage::PARTITION_DIRECTORY;
 use crate::voters::VoterSet;
 use bytes::Bytes;
-use log::{Disk, DiskResult, ErrorKind};
+use log::{Disk, DiskResult, DynDisk, ErrorKind};
 use record::{Batches, Builder, ControlType, Header, Template};
 use types::{LeaderEpoch, Offset, Text, Timestamp};
 
@@ -18,8 +18,8 @@ const BATCH_BYTES: usize = 1 << 20;
 pub(crate) const BYTES_MAX: usize = 1 << 30;
 
 /// Writes a snapshot on any thread. `Quorum::finish_snapshot` takes the result.
-pub struct SnapshotWriter<D = log::DynDisk> {
-    pub(crate) disk: D,
+pub struct SnapshotWriter {
+    pub(crate) disk: DynDisk,
     pub(crate) id: SnapshotId,
     /// Empty for a static quorum.
     pub(crate) voters: VoterSet,
@@ -34,9 +34,9 @@ pub struct WrittenSnapshot {
     pub(crate) result: DiskResult<()>,
 }
 
-impl<D: Disk> SnapshotWriter<D> {
+impl SnapshotWriter {
     #[must_use]
-    pub fn disk(&self) -> &D {
+    pub fn disk(&self) -> &DynDisk {
         &self.disk
     }
 
@@ -66,7 +66,7 @@ fn parse(name: &str) -> Option<SnapshotId> {
 }
 
 /// The stored snapshots, oldest first.
-pub(crate) fn list<D: Disk>(disk: &D) -> Result<Vec<SnapshotId>, String> {
+pub(crate) fn list(disk: &DynDisk) -> Result<Vec<SnapshotId>, String> {
     match disk.list(PARTITION_DIRECTORY) {
         Ok(names) => {
             let mut ids: Vec<SnapshotId> = names.iter().filter_map(|name| parse(name)).collect();
@@ -139,7 +139,7 @@ pub fn snapshot_records(bytes: &[u8]) -> Result<Vec<Bytes>, String> {
 }
 
 /// Reads and decodes a snapshot file.
-pub(crate) fn load<D: Disk>(disk: &D, id: SnapshotId, listener: Option<&Text>) -> Result<Stored, String> {
+pub(crate) fn load(disk: &DynDisk, id: SnapshotId, listener: Option<&Text>) -> Result<Stored, String> {
     let path = path(id);
     let bytes = disk.read_small(&path, BYTES_MAX).map_err(|error| error.to_string())?;
     decode(id, &bytes, listener).map_err(|why| format!("{} is corrupt: {why}", disk.describe(&path)))

@@ -5,10 +5,9 @@ use crate::quorum::Quorum;
 use crate::snapshot::{SnapshotWriter, WrittenSnapshot};
 use crate::storage::StorageError;
 use bytes::Bytes;
-use log::Disk;
 use types::{Now, Offset};
 
-impl<D: Disk> Quorum<D> {
+impl Quorum {
     /// Whether a file is damaged, and the applied records can replace it.
     #[must_use]
     pub fn wants_snapshot(&self) -> bool {
@@ -16,7 +15,7 @@ impl<D: Disk> Quorum<D> {
     }
 
     /// Prepares a snapshot of everything below `end_offset`, which must be where a `Committed` ended.
-    pub fn start_snapshot(&mut self, now: Now, end_offset: Offset) -> Result<SnapshotWriter<D>, String> {
+    pub fn start_snapshot(&mut self, now: Now, end_offset: Offset) -> Result<SnapshotWriter, String> {
         let first = if self.wants_snapshot() { self.storage.start() } else { self.storage.start().next() };
         if self.failed || !(first..=self.applied).contains(&end_offset) {
             return Err(format!(

@@ -6,7 +6,7 @@
 use crate::message::ReplicaKey;
 use crate::storage::PARTITION_DIRECTORY;
 use crate::voters::VoterSet;
-use log::{Disk, DiskResult, ErrorKind};
+use log::{Disk, DiskResult, DynDisk, ErrorKind};
 use types::{LeaderEpoch, NodeId, Uuid};
 
 pub(crate) const NAME: &str = "quorum-state";
@@ -69,7 +69,7 @@ fn path() -> String {
     format!("{PARTITION_DIRECTORY}/{NAME}")
 }
 
-pub(crate) fn load<D: Disk>(disk: &D) -> Result<ElectionState, String> {
+pub(crate) fn load(disk: &DynDisk) -> Result<ElectionState, String> {
     match disk.read_small(&path(), BYTES_MAX) {
         Ok(bytes) => std::str::from_utf8(&bytes).ok().and_then(ElectionState::decode).ok_or_else(|| {
             format!(
@@ -83,13 +83,13 @@ pub(crate) fn load<D: Disk>(disk: &D) -> Result<ElectionState, String> {
     }
 }
 
-pub(crate) fn is_corrupt<D: Disk>(disk: &D) -> bool {
+pub(crate) fn is_corrupt(disk: &DynDisk) -> bool {
     let bytes = disk.read_small(&path(), BYTES_MAX);
     bytes.is_ok_and(|bytes| std::str::from_utf8(&bytes).ok().and_then(ElectionState::decode).is_none())
 }
 
 /// The voters of a static quorum when the file was written.
-pub(crate) fn static_voters<D: Disk>(disk: &D) -> Result<Vec<NodeId>, String> {
+pub(crate) fn static_voters(disk: &DynDisk) -> Result<Vec<NodeId>, String> {
     let bytes = match disk.read_small(&path(), BYTES_MAX) {
         Err(error) if error.kind == ErrorKind::NotFound => Vec::new(),
         read => read.map_err(|error| error.to_string())?,
@@ -97,7 +97,7 @@ pub(crate) fn static_voters<D: Disk>(disk: &D) -> Result<Vec<NodeId>, String> {
     Ok(String::from_utf8_lossy(&bytes).split('{').filter_map(|entry| number(entry, "voterId")).map(NodeId).collect())
 }
 
-pub(crate) fn store<D: Disk>(disk: &D, saved: &ElectionState, static_voters: Option<&VoterSet>) -> DiskResult<()> {
+pub(crate) fn store(disk: &DynDisk, saved: &ElectionState, static_voters: Option<&VoterSet>) -> DiskResult<()> {
     disk.write_small(&path(), saved.encode(static_voters).as_bytes(), true)
 }
 

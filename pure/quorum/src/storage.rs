@@ -12,8 +12,8 @@ use crate::snapshot::{self, SnapshotWriter, WrittenSnapshot};
 use crate::voters::{History, VoterSet};
 use bytes::Bytes;
 use log::{
-    Disk, DiskFile, Evidence, Identity, Job, JobDone, Log, Open, Origin, Range, Reason, Recovery, SegmentList, Span,
-    Trust,
+    Disk, DiskFile, DynDisk, Evidence, Identity, Job, JobDone, Log, Open, Origin, Range, Reason, Recovery, SegmentList,
+    Span, Trust,
 };
 use record::{Batches, Header, Rules};
 use std::sync::Arc;
@@ -71,9 +71,9 @@ pub(crate) enum Fit {
     Snapshot(SnapshotId),
 }
 
-pub(crate) struct Storage<D: Disk> {
-    disk: D,
-    log: Log<D>,
+pub(crate) struct Storage {
+    disk: DynDisk,
+    log: Log,
     snapshot: Option<SnapshotId>,
     voters: History,
     /// The snapshot has a voter set. One from a static Kafka quorum or from ZooKeeper does not.
@@ -84,7 +84,7 @@ pub(crate) struct Storage<D: Disk> {
     /// A file was found damaged while it was in use, and a snapshot at this offset or later replaces it.
     repair_at: Option<Offset>,
     /// Space for the writes that must succeed on a full disk.
-    pub reserve: Reserve<D>,
+    pub reserve: Reserve,
 }
 
 /// Why the log cannot be loaded.
@@ -106,17 +106,17 @@ impl From<String> for Unloaded {
     }
 }
 
-pub(crate) struct Opened<D: Disk> {
-    pub storage: Storage<D>,
+pub(crate) struct Opened {
+    pub storage: Storage,
     pub snapshot: Option<Stored>,
     /// Messages for the operator.
     pub notes: Vec<String>,
 }
 
-impl<D: Disk> Storage<D> {
+impl Storage {
     /// Opens or creates the log. The configured voters apply if neither the log nor the snapshot has any. Everything
     /// found is durable afterwards.
-    pub fn open(disk: D, given: &Config, now: Now, trust: Trust) -> Result<Opened<D>, String> {
+    pub fn open(disk: DynDisk, given: &Config, now: Now, trust: Trust) -> Result<Opened, String> {
         if !disk.exists(PARTITION_DIRECTORY) {
             disk.create_folder(PARTITION_DIRECTORY).map_err(|error| error.to_string())?;
             disk.sync_folder("").map_err(|error| error.to_string())?;
@@ -136,7 +136,7 @@ impl<D: Disk> Storage<D> {
         Ok(opened)
     }
 
-    fn load(disk: D, given: &Config, now: Now, trust: Trust) -> Result<Opened<D>, Unloaded> {
+    fn load(disk: DynDisk, given: &Config, now: Now, trust: Trust) -> Result<Opened, Unloaded> {
         let listener = given.listener.clone();
         let voters = VoterSet::new(given.voters.iter().cloned()).named(listener.as_ref());
         let newest = snapshot::list(&disk)?.pop();
@@ -423,7 +423,7 @@ impl<D: Disk> Storage<D> {
         self.repair_at.replace(self.start().max(Offset(1))).is_none()
     }
 
-    pub fn log(&self) -> &Log<D> {
+    pub fn log(&self) -> &Log {
         &self.log
     }
 
@@ -527,7 +527,7 @@ impl<D: Disk> Storage<D> {
     }
 
     /// Creates a sync job if one is needed and none is running.
-    pub fn start_sync(&mut self) -> Option<Job<D>> {
+    pub fn start_sync(&mut self) -> Option<Job> {
         if self.syncing || self.is_synced() && !self.log.has_sealed_unsynced() {
             return None;
         }
@@ -535,7 +535,7 @@ impl<D: Disk> Storage<D> {
         Some(Job::Sync(self.log.start_sync()))
     }
 
-    pub fn job_done(&mut self, now: Now, done: JobDone, jobs: &mut Vec<Job<D>>) -> Result<(), StorageError> {
+    pub fn job_done(&mut self, now: Now, done: JobDone, jobs: &mut Vec<Job>) -> Result<(), StorageError> {
         match &done {
             JobDone::Synced(_) => self.syncing = false,
             JobDone::Removed(_) | JobDone::Verified(_) | JobDone::Cleaned(_) => {}
@@ -547,13 +547,13 @@ impl<D: Disk> Storage<D> {
         Ok(())
     }
 
-    pub fn tick(&mut self, now: Now, jobs: &mut Vec<Job<D>>) -> Result<(), StorageError> {
+    pub fn tick(&mut self, now: Now, jobs: &mut Vec<Job>) -> Result<(), StorageError> {
         self.reserve.fill();
         Ok(self.log.tick(now, jobs)?)
     }
 
     /// The log lines of the removals since the last call, other than of records that a snapshot of this node covers.
-    pub fn take_discards(&mut self) -> impl Iterator<Item = String> + use<D> {
+    pub fn take_discards(&mut self) -> impl Iterator<Item = String> + use<> {
         let discards = self.log.take_discards().into_iter().filter(|discard| !discard.is_routine());
         discards.map(|discard| format!("metadata log: {discard}"))
     }
@@ -563,7 +563,7 @@ impl<D: Disk> Storage<D> {
     }
 
     /// Prepares a snapshot of everything below `end`.
-    pub fn start_snapshot(&mut self, now: Now, end: Offset) -> Result<SnapshotWriter<D>, StorageError> {
+    pub fn start_snapshot(&mut self, now: Now, end: Offset) -> Result<SnapshotWriter, StorageError> {
         // After a failure, the next scrub or reader finds the damage again.
         if self.repair_at.take_if(|offset| *offset <= end).is_some_and(|offset| offset <= self.start().max(Offset(1))) {
             // Recovery reads a segment even below the snapshot, so the repair ends only when all of it is below one.

@@ -4,7 +4,6 @@ use crate::message::{Endpoint, LeaderView, SnapshotId};
 use crate::quorum::Quorum;
 use crate::role::{Progress, Role};
 use crate::voters::{Voter, VoterSet};
-use log::Disk;
 use types::{LeaderEpoch, NodeId, Now, Offset, Text, Timestamp, Uuid};
 
 /// The progress of one replica of the metadata log.
@@ -57,7 +56,7 @@ fn replica(id: NodeId, directory: Uuid, progress: Option<&Progress>) -> ReplicaV
     }
 }
 
-impl<D: Disk> Quorum<D> {
+impl Quorum {
     /// Describes all replicas. Any node but the leader returns its view of the leader instead.
     pub fn describe(&self, now: Now) -> Result<Description, LeaderView> {
         let Role::Leader(leading) = &self.role else { return Err(self.view()) };

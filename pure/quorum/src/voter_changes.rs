@@ -11,7 +11,6 @@ use crate::quorum::Quorum;
 use crate::role::{Change, Respond, Role};
 use crate::storage::StorageError;
 use crate::voters::{Voter, VoterSet};
-use log::Disk;
 use types::{ErrorCode, Now};
 
 /// The timeout of a change whose request has none.
@@ -35,7 +34,7 @@ fn check_voter(voter: ReplicaKey, endpoint: Option<&Endpoint>) -> Result<(), Rej
     Err((ErrorCode::INVALID_REQUEST, problem))
 }
 
-impl<D: Disk> Quorum<D> {
+impl Quorum {
     pub(crate) fn on_add_voter(&mut self, now: Now, token: u64, add: &AddVoter) {
         let voters = self.check_add(now, add);
         self.change(now, Response::AddVoter, voters, (token, add.timeout_ms, add.when_committed));

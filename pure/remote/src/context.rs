@@ -4,7 +4,6 @@ use crate::backoff::Backoff;
 use crate::cache::{ChunkCache, DocumentCache};
 use crate::job::{Done, Job, JobClass, Outcome};
 use crate::{Bucket, PartitionKeys, Storage, Tuning};
-use log::Disk;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::{Deref, DerefMut};
 use std::sync::Arc;
@@ -54,7 +53,7 @@ pub struct Problem {
     pub at: Instant,
 }
 
-pub(crate) struct Shared<D: Disk> {
+pub(crate) struct Shared {
     pub storage: Arc<Storage>,
     pub tuning: Tuning,
     pub now: Now,
@@ -71,7 +70,7 @@ pub(crate) struct Shared<D: Disk> {
     pub uploads: UploadSlots,
     /// The slots of the chunk downloads in flight.
     pub downloads: BTreeSet<usize>,
-    pub jobs: Vec<Job<D>>,
+    pub jobs: Vec<Job>,
     pub timers: Timers,
     pub problems: BTreeMap<(ProblemKind, TopicPartition), Problem>,
     /// The problems that are new since they were last taken.
@@ -79,36 +78,36 @@ pub(crate) struct Shared<D: Disk> {
     pub last_token: u64,
 }
 
-impl<D: Disk> Shared<D> {
+impl Shared {
     pub fn next_token(&mut self) -> u64 {
         self.last_token += 1;
         self.last_token
     }
 }
 
-pub(crate) struct Context<'a, D: Disk> {
-    pub shared: &'a mut Shared<D>,
+pub(crate) struct Context<'a> {
+    pub shared: &'a mut Shared,
     pub partition: TopicPartition,
     pub token: u64,
     pub keys: PartitionKeys,
 }
 
-impl<D: Disk> Deref for Context<'_, D> {
-    type Target = Shared<D>;
+impl Deref for Context<'_> {
+    type Target = Shared;
 
-    fn deref(&self) -> &Shared<D> {
+    fn deref(&self) -> &Shared {
         self.shared
     }
 }
 
-impl<D: Disk> DerefMut for Context<'_, D> {
-    fn deref_mut(&mut self) -> &mut Shared<D> {
+impl DerefMut for Context<'_> {
+    fn deref_mut(&mut self) -> &mut Shared {
         self.shared
     }
 }
 
-impl<D: Disk> Context<'_, D> {
-    pub fn start(&mut self, class: JobClass, work: impl FnOnce(&dyn Bucket) -> Outcome<D> + Send + 'static) {
+impl Context<'_> {
+    pub fn start(&mut self, class: JobClass, work: impl FnOnce(&dyn Bucket) -> Outcome + Send + 'static) {
         let (partition, token, bucket) = (self.partition, self.token, self.storage.bucket.clone());
         let work = Box::new(move || Done { partition, token, outcome: work(&*bucket) });
         self.jobs.push(Job { class, writes_to: None, memory_bytes: class.buffer_bytes(), work });
@@ -120,7 +119,7 @@ impl<D: Disk> Context<'_, D> {
     }
 
     /// As `start`, for a job in the partition's directory, which must not be moved or removed meanwhile.
-    pub fn start_in_directory(&mut self, work: impl FnOnce() -> Outcome<D> + Send + 'static) {
+    pub fn start_in_directory(&mut self, work: impl FnOnce() -> Outcome + Send + 'static) {
         self.start(JobClass::Upload, |_| work());
         let partition = self.partition;
         self.jobs.last_mut().expect("it was just started").writes_to = Some(partition);

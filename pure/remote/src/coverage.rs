@@ -14,7 +14,7 @@ use crate::manifest::covering;
 use crate::offload::BYTES_MAX;
 use crate::salvage::read_chunk;
 use crate::{Manifest, Result, View};
-use log::{Disk, Log};
+use log::Log;
 use record::{Batches, Header};
 use std::ops::Range;
 use types::Offset;
@@ -53,10 +53,10 @@ impl Coverage {
     }
 
     /// Compares the local batch before `end`. `None` while the bucket's is being read.
-    pub fn compare<D: Disk>(
+    pub fn compare(
         &mut self,
-        context: &mut Context<'_, D>,
-        log: &mut Log<D>,
+        context: &mut Context<'_>,
+        log: &mut Log,
         view: &View,
         end: Offset,
     ) -> Result<Option<Match>, log::Error> {
@@ -73,12 +73,7 @@ impl Coverage {
     }
 
     /// Whether the objects of `offsets` are intact. `None` while they are being read.
-    pub fn is_intact<D: Disk>(
-        &mut self,
-        context: &mut Context<'_, D>,
-        view: &View,
-        offsets: Range<Offset>,
-    ) -> Option<bool> {
+    pub fn is_intact(&mut self, context: &mut Context<'_>, view: &View, offsets: Range<Offset>) -> Option<bool> {
         let left = offsets.start.max(self.intact_to)..offsets.end;
         if self.is_damaged || left.is_empty() {
             return Some(!self.is_damaged);
@@ -88,9 +83,9 @@ impl Coverage {
     }
 
     /// Each job reads the current manifest, because a leader may have replaced objects since `known`.
-    fn start<D: Disk>(
+    fn start(
         &mut self,
-        context: &mut Context<'_, D>,
+        context: &mut Context<'_>,
         known: &View,
         check: impl FnOnce(Objects<'_>, &Manifest) -> Result<Checked> + Send + 'static,
     ) {
@@ -105,7 +100,7 @@ impl Coverage {
         });
     }
 
-    pub fn job_done<D: Disk>(&mut self, context: &mut Context<'_, D>, result: Result<Checked>) {
+    pub fn job_done(&mut self, context: &mut Context<'_>, result: Result<Checked>) {
         self.is_running = false;
         match result {
             Ok(Checked::Compared(header, found)) => self.compared = Some((header, found)),

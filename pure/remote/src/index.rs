@@ -36,7 +36,7 @@ pub struct ChunkLocation {
 }
 
 impl Index {
-    pub(crate) fn of<F>(exported: &Exported<F>, part_chunks: usize) -> Index {
+    pub(crate) fn of(exported: &Exported, part_chunks: usize) -> Index {
         let locate = |(summaries, part): (&[ChunkSummary], u32)| {
             let mut end = 0;
             Vec::from_iter(summaries.iter().map(|&summary| {

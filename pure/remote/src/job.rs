@@ -3,7 +3,7 @@
 use crate::cache::Document;
 use crate::reader::Request;
 use crate::{Result, View, writer};
-use log::{Chunk, Disk, Recall};
+use log::{Chunk, Recall};
 use types::TopicPartition;
 
 /// Jobs of different classes must not wait for each other.
@@ -21,12 +21,12 @@ pub enum JobClass {
     Backup,
 }
 
-pub struct Job<D: Disk = log::DynDisk> {
+pub struct Job {
     pub class: JobClass,
     /// The partition whose directory it writes to.
     pub writes_to: Option<TopicPartition>,
     pub(crate) memory_bytes: usize,
-    pub(crate) work: Box<dyn FnOnce() -> Done<D> + Send>,
+    pub(crate) work: Box<dyn FnOnce() -> Done + Send>,
 }
 
 impl JobClass {
@@ -40,7 +40,7 @@ impl JobClass {
     }
 }
 
-impl<D: Disk> Job<D> {
+impl Job {
     /// About how much memory it needs while it runs.
     #[must_use]
     pub fn memory_bytes(&self) -> usize {
@@ -48,29 +48,29 @@ impl<D: Disk> Job<D> {
     }
 
     #[must_use]
-    pub fn run(self) -> Done<D> {
+    pub fn run(self) -> Done {
         (self.work)()
     }
 }
 
 /// The result of a job, for the `Manager` that started it.
-pub struct Done<D: Disk = log::DynDisk> {
+pub struct Done {
     pub partition: TopicPartition,
     /// Identifies the partition's state, which may have been replaced meanwhile.
     pub(crate) token: u64,
-    pub(crate) outcome: Outcome<D>,
+    pub(crate) outcome: Outcome,
 }
 
-pub(crate) enum Outcome<D: Disk> {
+pub(crate) enum Outcome {
     Loaded(Result<View>),
     /// With the offset up to which the objects were checked.
     Verified(types::Offset, Result<Vec<crate::audit::Finding>>),
     Covered(Result<crate::coverage::Checked>),
     Fetched(Request, Result<Document>),
-    Downloaded(Request, Result<Chunk<D::File>>),
+    Downloaded(Request, Result<Chunk>),
     /// With the writer's token.
-    Written(u64, writer::Outcome<D::File>),
-    Recalled(Box<Recall<D>>, Result<(), log::Error>),
+    Written(u64, writer::Outcome),
+    Recalled(Box<Recall>, Result<(), log::Error>),
     /// The files of a recall are removed.
     Cleared,
     Nothing,

@@ -4,7 +4,7 @@ use crate::context::{Context, Problem, ProblemKind, Shared};
 use crate::job::{Done, Job, JobClass, Outcome};
 use crate::partition::{Needs, Partition, Restart, Role};
 use crate::{PartitionKeys, Progress, Rewind, Storage, Tuning, Wait};
-use log::{Chunk, Dated, Disk, Error, Log};
+use log::{Chunk, Dated, Error, Log};
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
@@ -17,10 +17,10 @@ const OPEN_TRANSACTION_MIN_MS: u64 = 10_000;
 /// It bounds the requests that short-lived groups cause.
 const EARLY_UPLOAD_PAUSE_MS: u64 = 5000;
 
-pub struct Manager<D: Disk = log::DynDisk> {
+pub struct Manager {
     cluster_id: Text,
-    shared: Shared<D>,
-    partitions: BTreeMap<TopicPartition, Partition<D>>,
+    shared: Shared,
+    partitions: BTreeMap<TopicPartition, Partition>,
 }
 
 /// A replica's view of its uploaded records.
@@ -31,7 +31,7 @@ pub struct PartitionStatus {
     pub bytes: u64,
 }
 
-impl<D: Disk> Manager<D> {
+impl Manager {
     /// The job that reads records for a damaged replica.
     #[must_use]
     pub fn salvage(&self, partition: TopicPartition, wanted: log::repair::Wanted) -> crate::Salvage {
@@ -40,7 +40,7 @@ impl<D: Disk> Manager<D> {
     }
 
     #[must_use]
-    pub fn new(storage: Arc<Storage>, cluster_id: Text, shard: ShardId, now: Now) -> Manager<D> {
+    pub fn new(storage: Arc<Storage>, cluster_id: Text, shard: ShardId, now: Now) -> Manager {
         let shared = Shared {
             storage,
             tuning: Tuning::default(),
@@ -88,7 +88,7 @@ impl<D: Disk> Manager<D> {
         &mut self,
         now: Now,
         partition: TopicPartition,
-        log: &mut Log<D>,
+        log: &mut Log,
         role: Role,
         may_recall: bool,
     ) -> Result<Needs, Error> {
@@ -112,7 +112,7 @@ impl<D: Disk> Manager<D> {
     }
 
     /// Succeeds if the log can serve a remote offset now. Otherwise its download is in progress.
-    pub fn read(&mut self, now: Now, partition: TopicPartition, log: &Log<D>, offset: Offset) -> Result<(), Wait> {
+    pub fn read(&mut self, now: Now, partition: TopicPartition, log: &Log, offset: Offset) -> Result<(), Wait> {
         let (state, mut context) = self.open(now, partition);
         state.reader.read(&mut context, log, offset)
     }
@@ -122,7 +122,7 @@ impl<D: Disk> Manager<D> {
         &mut self,
         now: Now,
         partition: TopicPartition,
-        log: &Log<D>,
+        log: &Log,
         timestamp: Timestamp,
     ) -> Result<Option<Dated>, Wait> {
         let (state, mut context) = self.open(now, partition);
@@ -134,7 +134,7 @@ impl<D: Disk> Manager<D> {
         &mut self,
         now: Now,
         partition: TopicPartition,
-        log: &Log<D>,
+        log: &Log,
         epoch: LeaderEpoch,
         remote: Range<Offset>,
     ) {
@@ -148,7 +148,7 @@ impl<D: Disk> Manager<D> {
     }
 
     /// `log` is `None` if the replica is gone or offline. Drive the partition afterwards.
-    pub fn job_done(&mut self, now: Now, done: Done<D>, log: Option<&mut Log<D>>) -> Result<(), Error> {
+    pub fn job_done(&mut self, now: Now, done: Done, log: Option<&mut Log>) -> Result<(), Error> {
         if let Outcome::Downloaded(request, _) = &done.outcome {
             self.shared.downloads.retain(|slot| Some(*slot) != request.slot);
         }
@@ -190,13 +190,13 @@ impl<D: Disk> Manager<D> {
     }
 
     /// As `expedite`, unless the partition's requests are failing.
-    pub fn upload_before_deletion(&mut self, now: Now, partition: TopicPartition, log: &Log<D>, end: Offset) -> bool {
+    pub fn upload_before_deletion(&mut self, now: Now, partition: TopicPartition, log: &Log, end: Offset) -> bool {
         !self.is_failing(partition) && self.expedite(now, partition, log, end)
     }
 
     /// The first offset below `end` that is not uploaded, if its object would outlive a deletion.
     #[must_use]
-    pub fn first_pending(&self, partition: TopicPartition, log: &Log<D>, end: Offset) -> Option<Offset> {
+    pub fn first_pending(&self, partition: TopicPartition, log: &Log, end: Offset) -> Option<Offset> {
         let tuning = &self.shared.tuning;
         let writer = self.partitions.get(&partition).and_then(|state| state.writer.as_ref());
         let grace_ms =
@@ -207,7 +207,7 @@ impl<D: Disk> Manager<D> {
     }
 
     /// Uploads a leader's records from `first_pending` to `end` at once. Returns whether there are any.
-    pub fn expedite(&mut self, now: Now, partition: TopicPartition, log: &Log<D>, end: Offset) -> bool {
+    pub fn expedite(&mut self, now: Now, partition: TopicPartition, log: &Log, end: Offset) -> bool {
         if self.first_pending(partition, log, end).is_none() {
             return false;
         }
@@ -233,7 +233,7 @@ impl<D: Disk> Manager<D> {
         }
     }
 
-    pub fn take_jobs(&mut self) -> Vec<Job<D>> {
+    pub fn take_jobs(&mut self) -> Vec<Job> {
         std::mem::take(&mut self.shared.jobs)
     }
 
@@ -261,7 +261,7 @@ impl<D: Disk> Manager<D> {
     }
 
     /// Closes a chunk's file in a job, because freeing its blocks may wait for the disk.
-    pub fn release(&mut self, partition: TopicPartition, chunk: Chunk<D::File>) {
+    pub fn release(&mut self, partition: TopicPartition, chunk: Chunk) {
         let work = Box::new(move || {
             drop(chunk);
             Done { partition, token: 0, outcome: Outcome::Nothing }
@@ -294,7 +294,7 @@ impl<D: Disk> Manager<D> {
         &mut self,
         now: Instant,
         partition: TopicPartition,
-        log: &Log<D>,
+        log: &Log,
         (epoch, stable): (LeaderEpoch, Offset),
     ) -> Progress {
         let writer = self.partitions.get_mut(&partition).and_then(|state| state.writer.as_mut());
@@ -306,7 +306,7 @@ impl<D: Disk> Manager<D> {
     }
 
     /// After `progress`, reports or clears `ProblemKind::OpenTransaction`. Returns whether the partition has that problem.
-    pub fn check_open_transaction(&mut self, now: Now, partition: TopicPartition, log: &Log<D>) -> bool {
+    pub fn check_open_transaction(&mut self, now: Now, partition: TopicPartition, log: &Log) -> bool {
         let since = self.partitions.get(&partition).and_then(|it| it.writer.as_ref()?.samples.undecided_since());
         let limit_ms = self.shared.tuning.upload_interval_ms.max(OPEN_TRANSACTION_MIN_MS);
         let open_ms = since.map(|at| now.at.ms_since(at)).filter(|ms| *ms >= limit_ms && log.config().remote.uploads);
@@ -337,7 +337,7 @@ impl<D: Disk> Manager<D> {
         self.shared.chunks.bytes()
     }
 
-    fn open(&mut self, now: Now, partition: TopicPartition) -> (&mut Partition<D>, Context<'_, D>) {
+    fn open(&mut self, now: Now, partition: TopicPartition) -> (&mut Partition, Context<'_>) {
         let shared = &mut self.shared;
         shared.now = now;
         let new = || Partition::new(shared.next_token(), PartitionKeys::new(&self.cluster_id, partition));

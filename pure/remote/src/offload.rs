@@ -10,7 +10,7 @@ use crate::backoff::Backoff;
 use crate::context::{Context, ProblemKind};
 use crate::job::{JobClass, Outcome};
 use crate::view::Loader;
-use log::{Disk, Log};
+use log::Log;
 use types::{Instant, Offset};
 
 /// The local bytes that one job verifies, unless a single segment is larger.
@@ -27,13 +27,7 @@ pub(crate) struct Offload {
 }
 
 impl Offload {
-    pub fn drive<D: Disk>(
-        &mut self,
-        context: &mut Context<'_, D>,
-        loader: &Loader,
-        log: &mut Log<D>,
-        is_in_sync: bool,
-    ) {
+    pub fn drive(&mut self, context: &mut Context<'_>, loader: &Loader, log: &mut Log, is_in_sync: bool) {
         self.note_absence(context, loader, log, is_in_sync);
         if log.uploaded_offset() == Offset::ZERO {
             self.verified = Offset::ZERO;
@@ -60,7 +54,7 @@ impl Offload {
     }
 
     /// Notes whatever keeps a follower from deleting its segments when its leader does.
-    fn note_absence<D: Disk>(&mut self, context: &mut Context<'_, D>, loader: &Loader, log: &Log<D>, is_in_sync: bool) {
+    fn note_absence(&mut self, context: &mut Context<'_>, loader: &Loader, log: &Log, is_in_sync: bool) {
         let (now, interval_ms) = (context.now.at, context.tuning.task_interval_ms);
         let has_stalled = now.ms_since(std::mem::replace(&mut self.driven_at, now)) > interval_ms.saturating_mul(2);
         let is_behind = !is_in_sync || loader.view.as_ref().is_some_and(|view| view.manifest.end > log.end_offset());
@@ -77,9 +71,9 @@ impl Offload {
     }
 
     /// Returns what has to be uploaded again.
-    pub fn job_done<D: Disk>(
+    pub fn job_done(
         &mut self,
-        context: &mut Context<'_, D>,
+        context: &mut Context<'_>,
         loader: &mut Loader,
         end: Offset,
         result: Result<Vec<Finding>>,

@@ -30,7 +30,7 @@ use crate::reader::{Lookup, Reader, Wait};
 use crate::recall::Recalling;
 use crate::writer::{Leader, Writer};
 use crate::{Index, Manifest, ManifestId, PartitionKeys, Rewind, View, retention};
-use log::{Disk, Error, Generation, Log, Reason, Resume, Span};
+use log::{Error, Generation, Log, Reason, Resume, Span};
 use std::sync::Arc;
 use types::{Instant, LeaderEpoch, Offset};
 
@@ -95,11 +95,11 @@ pub(crate) enum Agreement {
     Hole,
 }
 
-pub(crate) struct Partition<D: Disk> {
+pub(crate) struct Partition {
     pub token: u64,
     pub keys: PartitionKeys,
     pub reader: Reader,
-    pub writer: Option<Box<Writer<D>>>,
+    pub writer: Option<Box<Writer>>,
     pub restart: Option<Restart>,
     /// The last failback.
     pub rewind: Option<Rewind>,
@@ -108,7 +108,7 @@ pub(crate) struct Partition<D: Disk> {
     /// The records below this offset are due at this time, whatever the upload interval.
     pub early_upload: Option<(Offset, Instant)>,
     offload: Offload,
-    recalling: Recalling<D>,
+    recalling: Recalling,
     /// The running recall has read from a manifest that was replaced, and must begin again.
     is_recall_outdated: bool,
     /// The epoch in which it has caught up as the elected replica.
@@ -117,8 +117,8 @@ pub(crate) struct Partition<D: Disk> {
     arrivals_from: Option<(Option<ManifestId>, Generation)>,
 }
 
-impl<D: Disk> Partition<D> {
-    pub fn new(token: u64, keys: PartitionKeys) -> Partition<D> {
+impl Partition {
+    pub fn new(token: u64, keys: PartitionKeys) -> Partition {
         Partition {
             token,
             keys,
@@ -139,8 +139,8 @@ impl<D: Disk> Partition<D> {
     /// Does whatever is due. `may_recall` is false while the partition's directory is being moved.
     pub fn drive(
         &mut self,
-        context: &mut Context<'_, D>,
-        log: &mut Log<D>,
+        context: &mut Context<'_>,
+        log: &mut Log,
         role: Role,
         may_recall: bool,
     ) -> Result<Needs, Error> {
@@ -207,7 +207,7 @@ impl<D: Disk> Partition<D> {
     }
 
     /// A log that has restarted behind the remote records did not get their arrivals from a leader.
-    fn adopt_arrivals(&mut self, log: &mut Log<D>) {
+    fn adopt_arrivals(&mut self, log: &mut Log) {
         let Some(view) = self.reader.loader.view.as_ref().filter(|_| log.has_remote_records()) else { return };
         let current = Some((view.id, log.generation()));
         if std::mem::replace(&mut self.arrivals_from, current) != current {
@@ -215,7 +215,7 @@ impl<D: Disk> Partition<D> {
         }
     }
 
-    fn take_role(&mut self, context: &mut Context<'_, D>, role: Role) {
+    fn take_role(&mut self, context: &mut Context<'_>, role: Role) {
         let epoch = match role {
             Role::Follower { .. } => None,
             Role::Elected { epoch, .. } | Role::Leader { epoch, .. } => Some(epoch),
@@ -235,7 +235,7 @@ impl<D: Disk> Partition<D> {
 
     /// The indexes from before a failback can show a transaction as committed that it has reopened. An elected replica needs their
     /// manifest, but a follower waits for the next one.
-    fn forget_rewound_objects(&mut self, context: &Context<'_, D>, log: &mut Log<D>) {
+    fn forget_rewound_objects(&mut self, context: &Context<'_>, log: &mut Log) {
         let view = self.reader.loader.view.as_ref().filter(|_| !context.tuning.is_read_only);
         if view.zip(self.rewind).is_some_and(|(view, rewind)| view.precedes(rewind)) {
             log.evict_all_chunks();
@@ -247,7 +247,7 @@ impl<D: Disk> Partition<D> {
     }
 
     /// Updates the offset below which local segments may be deleted. Returns whether the log was restarted.
-    fn follow(&mut self, context: &mut Context<'_, D>, log: &mut Log<D>, epoch: LeaderEpoch) -> Result<bool, Error> {
+    fn follow(&mut self, context: &mut Context<'_>, log: &mut Log, epoch: LeaderEpoch) -> Result<bool, Error> {
         self.restart.take_if(|restart| (restart.epoch, restart.position) != (epoch, log.end_offset()));
         if let Some(restart) = self.restart {
             return self.restart_follower(context, log, restart);
@@ -275,12 +275,7 @@ impl<D: Disk> Partition<D> {
         Ok(false)
     }
 
-    fn restart_follower(
-        &mut self,
-        context: &mut Context<'_, D>,
-        log: &mut Log<D>,
-        restart: Restart,
-    ) -> Result<bool, Error> {
+    fn restart_follower(&mut self, context: &mut Context<'_>, log: &mut Log, restart: Restart) -> Result<bool, Error> {
         let Some(view) = self.reader.loader.fresh(context) else { return Ok(false) };
         let is_empty = log.local_start_offset() == log.end_offset();
         let skips = context.tuning.skips_uploaded && is_empty && view.is_confirmed() && !context.tuning.is_read_only;
@@ -295,13 +290,13 @@ impl<D: Disk> Partition<D> {
     }
 
     /// The first end of a remote segment at or after `offset`, with that segment's index.
-    fn state_at(&mut self, context: &mut Context<'_, D>, offset: Offset) -> Lookup<(Offset, Arc<Index>)> {
+    fn state_at(&mut self, context: &mut Context<'_>, offset: Offset) -> Lookup<(Offset, Arc<Index>)> {
         let segment = self.reader.segment_at(context, offset.plus(-1))?;
         Ok((segment.end, self.reader.index(context, &segment)?))
     }
 
     /// Fences earlier leaders, then adopts what they have uploaded. Returns whether the log was restarted.
-    fn catch_up(&mut self, context: &mut Context<'_, D>, log: &mut Log<D>, epoch: LeaderEpoch) -> Result<bool, Error> {
+    fn catch_up(&mut self, context: &mut Context<'_>, log: &mut Log, epoch: LeaderEpoch) -> Result<bool, Error> {
         let writer = self.writer.as_mut().expect("an elected replica has a writer");
         writer.rewind = self.rewind.filter(|_| self.is_mirror);
         writer.drive(context, &mut self.reader, log, None)?;
@@ -345,12 +340,7 @@ impl<D: Disk> Partition<D> {
         Ok(may_change && is_lacking)
     }
 
-    pub fn job_done(
-        &mut self,
-        context: &mut Context<'_, D>,
-        log: &mut Log<D>,
-        outcome: Outcome<D>,
-    ) -> Result<(), Error> {
+    pub fn job_done(&mut self, context: &mut Context<'_>, log: &mut Log, outcome: Outcome) -> Result<(), Error> {
         match outcome {
             Outcome::Loaded(loaded) => {
                 if self.reader.loader.loaded(context, loaded) && log.config().cleanup.compact {
@@ -366,7 +356,7 @@ impl<D: Disk> Partition<D> {
             }
             Outcome::Covered(result) => self.reader.coverage.job_done(context, result),
             Outcome::Fetched(request, result) => {
-                if let Some((id, document)) = self.reader.finish::<D, Document>(context, request, result) {
+                if let Some((id, document)) = self.reader.finish::<Document>(context, request, result) {
                     context.shared.documents.insert(context.partition, id, document);
                 }
             }
@@ -399,10 +389,10 @@ impl<D: Disk> Partition<D> {
 /// leader. The others are deleted only if their objects are read back, up to `read_bytes_max`, and are quarantined otherwise.
 ///
 /// Returns false, and changes nothing, while it reads, or if it would truncate committed records.
-fn restart_behind<D: Disk>(
-    context: &mut Context<'_, D>,
+fn restart_behind(
+    context: &mut Context<'_>,
     (coverage, read_bytes_max): (&mut Coverage, u64),
-    log: &mut Log<D>,
+    log: &mut Log,
     view: &View,
     resume: &Resume<'_>,
 ) -> Result<bool, Error> {
@@ -443,7 +433,7 @@ fn restart_behind<D: Disk>(
 
 /// Two logs with the same leader epoch at an offset are equal up to there, so one batch decides. After a rollback of the disks
 /// an epoch is used twice, and only the batch's checksum shows it.
-pub(crate) fn compare<D: Disk>(log: &mut Log<D>, manifest: &Manifest) -> Result<Agreement, Error> {
+pub(crate) fn compare(log: &mut Log, manifest: &Manifest) -> Result<Agreement, Error> {
     if log.has_remote_records() && manifest.next_offset() < log.local_start_offset() {
         return Ok(Agreement::Hole);
     }
@@ -454,7 +444,7 @@ pub(crate) fn compare<D: Disk>(log: &mut Log<D>, manifest: &Manifest) -> Result<
 }
 
 /// As `compare`. Appends, compaction and retention remove the evidence of a conflict, so after one a log must prove that it agrees.
-pub(crate) fn compare_view<D: Disk>(log: &mut Log<D>, view: &View) -> Result<Agreement, Error> {
+pub(crate) fn compare_view(log: &mut Log, view: &View) -> Result<Agreement, Error> {
     let agreement = compare(log, &view.manifest)?;
     let is_disputed = agreement == Agreement::Agrees && view.is_disputed && !continues(log, &view.manifest)?;
     Ok(if is_disputed { Agreement::Disputed } else { agreement })
@@ -462,10 +452,10 @@ pub(crate) fn compare_view<D: Disk>(log: &mut Log<D>, view: &View) -> Result<Agr
 
 /// As `compare_view`, for an elected replica. One that would give up its log first compares a batch, because neither the epochs nor
 /// an unclean election, which can be automatic, rule out a rollback of the disks. `None` while that batch is being read.
-pub(crate) fn compare_elected<D: Disk>(
-    context: &mut Context<'_, D>,
+pub(crate) fn compare_elected(
+    context: &mut Context<'_>,
     coverage: &mut Coverage,
-    log: &mut Log<D>,
+    log: &mut Log,
     view: &View,
 ) -> Result<Option<Agreement>, Error> {
     let (agreement, end) = (compare_view(log, view)?, log.end_offset());
@@ -480,19 +470,19 @@ pub(crate) fn compare_elected<D: Disk>(
 }
 
 /// Whether the log has the last uploaded batch, or has left all uploaded records to the bucket.
-fn continues<D: Disk>(log: &mut Log<D>, manifest: &Manifest) -> Result<bool, Error> {
+fn continues(log: &mut Log, manifest: &Manifest) -> Result<bool, Error> {
     let Some(last) = last_shared(log, manifest, manifest.end) else { return Ok(log.has_remote_records()) };
     let own = log.header_at(last)?.filter(|header| header.base_offset <= last);
     Ok(own.and_then(|header| log::fingerprint(&header)).is_some_and(|own| Some(own) == manifest.fingerprint))
 }
 
 /// The highest offset below `end` that is both local and uploaded.
-fn last_shared<D: Disk>(log: &Log<D>, manifest: &Manifest, end: Offset) -> Option<Offset> {
+fn last_shared(log: &Log, manifest: &Manifest, end: Offset) -> Option<Offset> {
     Some(manifest.end.min(end).plus(-1)).filter(|last| *last >= log.local_start_offset().max(manifest.start))
 }
 
 /// Whether the local records below `end` differ from the uploaded ones.
-fn has_diverged_before<D: Disk>(log: &mut Log<D>, manifest: &Manifest, end: Offset) -> Result<bool, Error> {
+fn has_diverged_before(log: &mut Log, manifest: &Manifest, end: Offset) -> Result<bool, Error> {
     let Some(last) = last_shared(log, manifest, end) else { return contradicts_deleted_batch(log, manifest, end) };
     let Some((header, epoch)) = log.header_at(last)?.zip(manifest.epoch_at(last)) else { return Ok(false) };
     if header.base_offset > last {
@@ -504,7 +494,7 @@ fn has_diverged_before<D: Disk>(log: &mut Log<D>, manifest: &Manifest, end: Offs
 
 /// A manifest whose records are all deleted still has the checksum of the last batch. Another epoch there proves nothing, because an
 /// unclean election may have replaced deleted records.
-fn contradicts_deleted_batch<D: Disk>(log: &mut Log<D>, manifest: &Manifest, end: Offset) -> Result<bool, Error> {
+fn contradicts_deleted_batch(log: &mut Log, manifest: &Manifest, end: Offset) -> Result<bool, Error> {
     let last = manifest.end.plus(-1);
     if !(log.local_start_offset()..end).contains(&last) {
         return Ok(false);
@@ -518,7 +508,7 @@ fn contradicts_deleted_batch<D: Disk>(log: &mut Log<D>, manifest: &Manifest, end
 /// Whether an epoch after `epoch` has begun by `offset`, whose batch compaction has removed. A replica that copies a compacted log
 /// assigns each gap to the next epoch, so a start counts only if a batch up to `offset` confirms it. Compaction keeps
 /// that batch in a log that is uploaded.
-fn has_later_epoch<D: Disk>(log: &mut Log<D>, epoch: LeaderEpoch, offset: Offset) -> Result<bool, Error> {
+fn has_later_epoch(log: &mut Log, epoch: LeaderEpoch, offset: Offset) -> Result<bool, Error> {
     let start = log.epochs().iter().find(|(own, _)| *own > epoch).map(|(_, start)| *start);
     let Some(start) = start.filter(|start| *start <= offset) else { return Ok(false) };
     let first = log.header_at(start.max(log.local_start_offset()))?;
@@ -530,14 +520,14 @@ mod tests {
     use crate::{
         Layout, Manager, MemoryBucket, PartitionKeys, ProblemKind, Rewind, Role, Storage, Tuning, View, offline,
     };
-    use log::{Config, Identity, Log, MemoryDisk, Origin, Reason, RemoteConfig, Span};
+    use log::{Config, DynDisk, Identity, Log, MemoryDisk, Origin, Reason, RemoteConfig, Span};
     use record::{EndTransaction, Template};
     use std::sync::Arc;
     use types::{Instant, LeaderEpoch, Now, Offset, PartitionIndex, ShardId, Timestamp, TopicId, TopicPartition};
 
     struct Node {
-        manager: Manager<MemoryDisk>,
-        log: Log<MemoryDisk>,
+        manager: Manager,
+        log: Log,
         now: Now,
     }
 
@@ -552,7 +542,7 @@ mod tests {
             let remote = RemoteConfig { uploads: true, is_tiered: true, ..RemoteConfig::default() };
             let config = Config { remote, segment_bytes: 100, retention_ms: Some(1), ..Config::default() };
             let identity = Identity { folder: "t-0".into(), topic: TopicId::ZERO };
-            let mut log = Log::create(MemoryDisk::new(1), identity, Arc::new(config), now);
+            let mut log = Log::create(DynDisk::new(&MemoryDisk::new(1)), identity, Arc::new(config), now);
             for epoch in epochs {
                 let mut builder = record::Builder::new(Default::default());
                 builder.append(now.wall, None, Some(value), &[]);
@@ -578,6 +568,10 @@ mod tests {
             bucket
         }
 
+        fn files(&self) -> Vec<(String, Vec<u8>)> {
+            self.log.disk().downcast_ref::<MemoryDisk>().expect("it is in memory").files()
+        }
+
         /// Returns whether it may lead.
         fn run(&mut self, role: Role) -> bool {
             let partition = TopicPartition { topic: TopicId::ZERO, partition: PartitionIndex(0) };
@@ -601,16 +595,16 @@ mod tests {
         }
 
         fn quarantined(&self) -> usize {
-            self.log.disk().files().iter().filter(|(path, _)| path.ends_with(".quarantined")).count()
+            self.files().iter().filter(|(path, _)| path.ends_with(".quarantined")).count()
         }
     }
 
     #[test]
     fn committed_records_that_differ_from_the_bucket_need_an_unclean_election() {
         let mut node = Node::new(&Node::bucket(), &[0, 1]);
-        let files = node.log.disk().files();
+        let files = node.files();
         assert!(!node.elect());
-        assert_eq!(node.log.disk().files(), files);
+        assert_eq!(node.files(), files);
         assert!(node.manager.problems(node.now.at).any(|((kind, _), _)| *kind == ProblemKind::Conflict));
         node.log.set_unclean_epoch(LeaderEpoch(3));
         assert!(node.elect());
@@ -649,9 +643,9 @@ mod tests {
             let mut node = Node::with_value(&bucket, epochs, b"other");
             node.log.set_high_watermark(Offset::ZERO);
             node.log.set_unclean_epoch(if is_unclean { LeaderEpoch(3) } else { LeaderEpoch::NONE });
-            let files = node.log.disk().files();
+            let files = node.files();
             assert!(node.elect() && node.has_problem(ProblemKind::Conflict), "{epochs:?}");
-            assert_eq!(node.log.disk().files(), files);
+            assert_eq!(node.files(), files);
             assert!(bucket.objects().keys().any(|key| key.ends_with(".conflict")));
         }
     }

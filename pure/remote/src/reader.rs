@@ -62,14 +62,14 @@ pub(crate) struct Reader {
 
 impl Reader {
     /// Succeeds if the chunk of a remote offset is cached. Either way it prefetches the following ones.
-    pub fn read<D: Disk>(&mut self, context: &mut Context<'_, D>, log: &Log<D>, offset: Offset) -> Lookup<()> {
+    pub fn read(&mut self, context: &mut Context<'_>, log: &Log, offset: Offset) -> Lookup<()> {
         let cached = self.chunk(context, log, offset);
         self.position = Some(offset);
         self.prefetch(context, log);
         cached
     }
 
-    pub fn prefetch<D: Disk>(&mut self, context: &mut Context<'_, D>, log: &Log<D>) {
+    pub fn prefetch(&mut self, context: &mut Context<'_>, log: &Log) {
         let Some(mut offset) = self.position.take().filter(|offset| log.is_remote(*offset)) else { return };
         let (storage, now, cache_bytes) = (context.storage.clone(), context.now.at, context.tuning.cache_bytes);
         let mut budget = context.shared.chunks.prefetch_bytes(&storage, now, context.partition, cache_bytes);
@@ -84,10 +84,10 @@ impl Reader {
     }
 
     /// Returns the next offset to consider, and the bytes up to it.
-    fn prefetch_one<D: Disk>(
+    fn prefetch_one(
         &mut self,
-        context: &mut Context<'_, D>,
-        log: &Log<D>,
+        context: &mut Context<'_>,
+        log: &Log,
         position: Offset,
         offset: Offset,
         budget: u64,
@@ -115,10 +115,10 @@ impl Reader {
     }
 
     /// The first remote record whose timestamp is `timestamp` or later.
-    pub fn offset_for_timestamp<D: Disk>(
+    pub fn offset_for_timestamp(
         &mut self,
-        context: &mut Context<'_, D>,
-        log: &Log<D>,
+        context: &mut Context<'_>,
+        log: &Log,
         timestamp: Timestamp,
     ) -> Lookup<Option<Dated>> {
         let mut offset = log.start_offset();
@@ -143,7 +143,7 @@ impl Reader {
         Ok(None)
     }
 
-    fn chunk<D: Disk>(&mut self, context: &mut Context<'_, D>, log: &Log<D>, offset: Offset) -> Lookup<()> {
+    fn chunk(&mut self, context: &mut Context<'_>, log: &Log, offset: Offset) -> Lookup<()> {
         if let Ok(chunk) = log.cached_chunk(offset) {
             context.shared.chunks.touch(context.shared.now.at, context.partition, chunk.offsets().start);
             return Ok(());
@@ -153,7 +153,7 @@ impl Reader {
         Err(self.download(context, log, &segment, &index, index.chunk_at(offset)))
     }
 
-    fn extent_at<D: Disk>(&mut self, context: &mut Context<'_, D>, offset: Offset) -> Lookup<Extent> {
+    fn extent_at(&mut self, context: &mut Context<'_>, offset: Offset) -> Lookup<Extent> {
         let view = self.loader.view.as_ref();
         if let Some(extent) = view.and_then(|view| covering(&view.manifest.extents, offset)) {
             return Ok(extent);
@@ -164,7 +164,7 @@ impl Reader {
         Err(cause.cloned().map_or(Wait::Pending, Wait::Failed))
     }
 
-    pub fn segment_at<D: Disk>(&mut self, context: &mut Context<'_, D>, offset: Offset) -> Lookup<Extent> {
+    pub fn segment_at(&mut self, context: &mut Context<'_>, offset: Offset) -> Lookup<Extent> {
         match self.extent_at(context, offset)? {
             page if page.is_page() => {
                 Ok(covering(&self.page(context, &page)?, offset).expect("a page covers its offsets"))
@@ -173,21 +173,21 @@ impl Reader {
         }
     }
 
-    pub fn page<D: Disk>(&mut self, context: &mut Context<'_, D>, page: &Extent) -> Lookup<Arc<Vec<Extent>>> {
+    pub fn page(&mut self, context: &mut Context<'_>, page: &Extent) -> Lookup<Arc<Vec<Extent>>> {
         match self.document(context, page)? {
             Document::Page(segments) => Ok(segments),
             Document::Index(_) => Err(mismatch(context, page)),
         }
     }
 
-    pub fn index<D: Disk>(&mut self, context: &mut Context<'_, D>, segment: &Extent) -> Lookup<Arc<Index>> {
+    pub fn index(&mut self, context: &mut Context<'_>, segment: &Extent) -> Lookup<Arc<Index>> {
         match self.document(context, segment)? {
             Document::Index(index) => Ok(index),
             Document::Page(_) => Err(mismatch(context, segment)),
         }
     }
 
-    fn document<D: Disk>(&mut self, context: &mut Context<'_, D>, extent: &Extent) -> Lookup<Document> {
+    fn document(&mut self, context: &mut Context<'_>, extent: &Extent) -> Lookup<Document> {
         if let Some(document) = context.shared.documents.get(context.partition, extent.id) {
             return Ok(document);
         }
@@ -206,10 +206,10 @@ impl Reader {
         Err(self.wait_for(key))
     }
 
-    fn download<D: Disk>(
+    fn download(
         &mut self,
-        context: &mut Context<'_, D>,
-        log: &Log<D>,
+        context: &mut Context<'_>,
+        log: &Log,
         segment: &Extent,
         index: &Index,
         number: usize,
@@ -247,7 +247,7 @@ impl Reader {
         self.wait_for(key)
     }
 
-    fn may_request<D: Disk>(&mut self, context: &mut Context<'_, D>, key: RequestKey) -> bool {
+    fn may_request(&mut self, context: &mut Context<'_>, key: RequestKey) -> bool {
         !self.in_flight.contains(&key)
             && self.failures.get(&key).is_none_or(|failure| context.is_due(failure.backoff.until))
     }
@@ -262,9 +262,9 @@ impl Reader {
     }
 
     /// Ends a request, and returns its result if it succeeded.
-    pub fn finish<D: Disk, T>(
+    pub fn finish<T>(
         &mut self,
-        context: &mut Context<'_, D>,
+        context: &mut Context<'_>,
         request: Request,
         result: Result<T>,
     ) -> Option<(ObjectId, T)> {
@@ -305,7 +305,7 @@ impl Reader {
     }
 }
 
-fn mismatch<D: Disk>(context: &Context<'_, D>, extent: &Extent) -> Wait {
+fn mismatch(context: &Context<'_>, extent: &Extent) -> Wait {
     Wait::Failed(
         Error::corrupt(&*context.storage.bucket, &context.keys.document(extent), "its id is used twice").message,
     )

@@ -10,28 +10,28 @@ use log::{Disk, Error, Log, Range, Recall};
 const PAUSE_MS: u64 = 5;
 
 #[derive(Default)]
-pub(crate) enum Recalling<D: Disk> {
+pub(crate) enum Recalling {
     #[default]
     Idle,
-    Copying(Box<Recall<D>>),
+    Copying(Box<Recall>),
     /// A job owns the recall.
     Busy {
         is_sealing: bool,
     },
-    Adopting(Box<Recall<D>>),
+    Adopting(Box<Recall>),
     Failed(Backoff),
 }
 
-impl<D: Disk> Recalling<D> {
+impl Recalling {
     pub fn is_idle(&self) -> bool {
         matches!(self, Recalling::Idle)
     }
 
     pub fn drive(
         &mut self,
-        context: &mut Context<'_, D>,
+        context: &mut Context<'_>,
         reader: &mut Reader,
-        log: &mut Log<D>,
+        log: &mut Log,
         is_wanted: bool,
     ) -> Result<(), Error> {
         let is_wanted = is_wanted && log.has_remote_records();
@@ -60,7 +60,7 @@ impl<D: Disk> Recalling<D> {
         Ok(())
     }
 
-    pub fn job_done(&mut self, context: &mut Context<'_, D>, recall: Box<Recall<D>>, result: Result<(), Error>) {
+    pub fn job_done(&mut self, context: &mut Context<'_>, recall: Box<Recall>, result: Result<(), Error>) {
         match (result, &self) {
             (Ok(()), Recalling::Busy { is_sealing: true }) => *self = Recalling::Adopting(recall),
             (Ok(()), _) => *self = Recalling::Copying(recall),
@@ -69,7 +69,7 @@ impl<D: Disk> Recalling<D> {
     }
 
     /// The next attempt downloads everything again, so it uses the maximum backoff.
-    fn fail(&mut self, context: &mut Context<'_, D>, error: &Error) {
+    fn fail(&mut self, context: &mut Context<'_>, error: &Error) {
         context.report(ProblemKind::Recall, error.to_string());
         let mut backoff = Backoff { attempts: u32::MAX, ..Backoff::default() };
         context.delay(&mut backoff);
@@ -78,12 +78,12 @@ impl<D: Disk> Recalling<D> {
     }
 }
 
-fn copy<D: Disk>(
-    context: &mut Context<'_, D>,
+fn copy(
+    context: &mut Context<'_>,
     reader: &mut Reader,
-    log: &mut Log<D>,
-    mut recall: Box<Recall<D>>,
-) -> Result<Recalling<D>, Error> {
+    log: &mut Log,
+    mut recall: Box<Recall>,
+) -> Result<Recalling, Error> {
     let (now, from) = (context.now, recall.position());
     if log.disk().is_congested() {
         context.wake_at(now.at.plus_ms(PAUSE_MS));
@@ -104,7 +104,7 @@ fn copy<D: Disk>(
     Ok(Recalling::Busy { is_sealing })
 }
 
-fn clear<D: Disk>(context: &mut Context<'_, D>, log: &Log<D>) -> Recalling<D> {
+fn clear(context: &mut Context<'_>, log: &Log) -> Recalling {
     let (disk, directory) = (log.disk().clone(), log.recall_directory());
     context.start_in_directory(move || {
         // The next recall or log recovery removes what is left.

@@ -6,18 +6,14 @@
 use crate::context::Context;
 use crate::manifest::total_bytes;
 use crate::{Extent, Manifest};
-use log::{Disk, Error, Log, Reason, Span};
+use log::{Error, Log, Reason, Span};
 use types::Timestamp;
 
 /// The longest sleep before a deadline in wall-clock time, because the clock may be set.
 pub(crate) const RECHECK_MS: u64 = 600_000;
 
 /// Only committed segments count towards the size, so failed uploads never evict anything.
-pub(crate) fn expire<D: Disk>(
-    context: &mut Context<'_, D>,
-    log: &mut Log<D>,
-    manifest: &Manifest,
-) -> Result<(), Error> {
+pub(crate) fn expire(context: &mut Context<'_>, log: &mut Log, manifest: &Manifest) -> Result<(), Error> {
     let (config, local_start) = (log.config().clone(), log.local_start_offset());
     let retained = &manifest.extents[manifest.extents.partition_point(|extent| extent.end <= log.start_offset())..];
     let remote = &retained[..retained.partition_point(|extent| extent.base < local_start)];
@@ -46,7 +42,7 @@ pub(crate) fn expire<D: Disk>(
 }
 
 /// The later of timestamp and arrival. The last upload bounds the arrival, so that a shorter retention applies at once.
-fn retained_since<D: Disk>(log: &Log<D>, manifest: &Manifest, extent: &Extent) -> Timestamp {
+fn retained_since(log: &Log, manifest: &Manifest, extent: &Extent) -> Timestamp {
     // A leader of an earlier release drops the manifest's arrivals, and this log may still have them.
     let [stored, own] = [&manifest.arrivals, log.arrivals()].map(|it| it.latest(extent.base..extent.end));
     let arrived = stored.max(own).unwrap_or(Timestamp::NONE);

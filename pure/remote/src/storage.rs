@@ -2,7 +2,7 @@
 
 use crate::Manifest;
 use crate::{Bucket, cluster};
-use log::{Disk, Log};
+use log::Log;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, AtomicU64, Ordering::Relaxed};
 use types::Instant;
@@ -113,7 +113,7 @@ impl Tuning {
         self.upload_interval_ms.saturating_mul(2).saturating_add(self.backup_interval_ms().saturating_mul(4))
     }
 
-    pub(crate) fn grace_ms_of<D: Disk>(&self, log: &Log<D>, manifest: &Manifest) -> u64 {
+    pub(crate) fn grace_ms_of(&self, log: &Log, manifest: &Manifest) -> u64 {
         self.grace_ms.max(if is_purged_by_consumer(log, manifest) { self.restore_lag_ms() } else { 0 })
     }
 
@@ -126,7 +126,7 @@ impl Tuning {
 
 /// As a repartition topic of Kafka Streams. A restore returns its consumers to the restore point, so they need its records again.
 /// The share coordinator likewise deletes state whose replacement may not be uploaded yet.
-pub(crate) fn is_purged_by_consumer<D: Disk>(log: &Log<D>, manifest: &Manifest) -> bool {
+pub(crate) fn is_purged_by_consumer(log: &Log, manifest: &Manifest) -> bool {
     // A new replica of an emptied log knows no producers.
     let has_transactions = || !manifest.purges.is_empty() || log.has_transactions();
     let (config, topic) = (log.config(), log.identity().folder.rsplit_once('-').map_or("", |(topic, _)| topic));

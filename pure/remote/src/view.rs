@@ -11,7 +11,6 @@ use crate::keys::{self, CLAIM, CONFLICT, MANIFEST, PURGE, REBUILD};
 use crate::{
     Bucket, Error, ErrorKind, Manifest, ManifestId, PartitionKeys, Result, Retired, Rewind, Term, document, manifest,
 };
-use log::Disk;
 use std::ops::ControlFlow;
 use std::sync::Arc;
 use types::Instant;
@@ -249,7 +248,7 @@ impl Loader {
         (self.view, self.is_fresh, self.has_forgotten) = (None, false, true);
     }
 
-    pub fn fresh<D: Disk>(&mut self, context: &mut Context<'_, D>) -> Option<View> {
+    pub fn fresh(&mut self, context: &mut Context<'_>) -> Option<View> {
         if !self.is_fresh {
             self.request(context);
         }
@@ -257,12 +256,12 @@ impl Loader {
     }
 
     /// As `request`, without regard to the back-off.
-    pub fn reload<D: Disk>(&mut self, context: &mut Context<'_, D>) {
+    pub fn reload(&mut self, context: &mut Context<'_>) {
         self.backoff = Backoff::default();
         self.request(context);
     }
 
-    pub fn request<D: Disk>(&mut self, context: &mut Context<'_, D>) {
+    pub fn request(&mut self, context: &mut Context<'_>) {
         if self.is_own || self.is_loading || !context.is_due(self.backoff.until) {
             return;
         }
@@ -281,7 +280,7 @@ impl Loader {
     }
 
     /// Returns whether the objects of the previous view may have been replaced.
-    pub fn loaded<D: Disk>(&mut self, context: &mut Context<'_, D>, loaded: Result<View>) -> bool {
+    pub fn loaded(&mut self, context: &mut Context<'_>, loaded: Result<View>) -> bool {
         self.is_loading = false;
         if std::mem::take(&mut self.is_outdated) || self.is_own {
             return false;

@@ -2,7 +2,7 @@
 
 use crate::Replica;
 use bytes::Bytes;
-use log::{Admission, Arrival, Config, Disk};
+use log::{Admission, Arrival, Config};
 use record::{Batches, EndTransaction, Header, Rejected, Template, TimestampType};
 use types::{ErrorCode, Now, Offset, ProducerEpoch, ProducerId, Timestamp};
 
@@ -52,7 +52,7 @@ fn marker_timestamp(config: &Config, now: Now, decided_at: Timestamp) -> Timesta
     if is_harmless { decided_at } else { now.wall }
 }
 
-impl<D: Disk> Replica<D> {
+impl Replica {
     /// Checks whether a client's batch may be appended to its producer's transaction. `None` unless this is the leader.
     pub fn admit(&mut self, header: &Header, verified: Option<u64>, guard: u64) -> Option<Admission> {
         self.leading().ok().map(|(log, _)| log.admit(header, verified, guard))

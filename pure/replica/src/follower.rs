@@ -29,7 +29,7 @@
 
 use crate::role::Role;
 use crate::{Completeness, Failure, Following, Replica};
-use log::{Arrival, Disk, Error, Log, Reason, Span};
+use log::{Arrival, Error, Log, Reason, Span};
 use record::Header;
 use types::{ErrorCode, LeaderEpoch, NodeId, Now, Offset};
 
@@ -82,7 +82,7 @@ pub struct OutOfRange {
     pub end_offset: Offset,
 }
 
-impl<D: Disk> Replica<D> {
+impl Replica {
     /// The next fetch. `None` without a leader, or if the fetch would acknowledge something that is not persisted:
     /// unsynced records with `flush.messages=1` or of a new replica, or a log start offset that a full disk has delayed.
     #[must_use]
@@ -373,7 +373,7 @@ impl<D: Disk> Replica<D> {
     }
 
     /// The log decides by its own high watermark, which a failed append may have lowered by restarting the log.
-    fn log_for_discard(&mut self) -> Result<&mut Log<D>, Failure> {
+    fn log_for_discard(&mut self) -> Result<&mut Log, Failure> {
         let high_watermark = self.high_watermark;
         let log = self.online()?;
         log.set_high_watermark(high_watermark.min(log.end_offset()));
@@ -405,7 +405,7 @@ impl<D: Disk> Replica<D> {
     }
 
     /// The log and the follower state, if this replica is an online follower in epoch `requested`.
-    fn following(&mut self, requested: LeaderEpoch) -> Result<(&mut Log<D>, Following), Failure> {
+    fn following(&mut self, requested: LeaderEpoch) -> Result<(&mut Log, Following), Failure> {
         self.check_epoch(requested)?;
         match (&mut self.log, &self.role) {
             (Err(offline), _) => Err(Failure::new(ErrorCode::KAFKA_STORAGE_ERROR, offline.reason.clone())),

@@ -4,7 +4,6 @@
 use crate::Replica;
 use crate::leader::{LeaderState, LeadershipCheck, Progress};
 use crate::role::Role;
-use log::Disk;
 use types::{BrokerEpoch, ErrorCode, Instant, LeaderEpoch, NodeId, Offset, PartitionEpoch};
 
 /// The backoff before a failed proposal is sent again.
@@ -150,7 +149,7 @@ impl LeaderState {
     }
 }
 
-impl<D: Disk> Replica<D> {
+impl Replica {
     /// The ISR change to send to the controller now, if any; pass its result to `proposal_done`. Call it after follower
     /// fetches, and about once a second while `next_tick` is due. `broker_epoch` returns the current epoch of a broker
     /// that is eligible for an ISR: alive, unfenced and not shutting down. `lag_max_ms` is `replica.lag.time.max.ms`.

@@ -4,7 +4,6 @@ use crate::Replica;
 use crate::leader::Progress;
 use crate::replica::own_end;
 use crate::role::Role;
-use log::Disk;
 use types::{Instant, NodeId, Offset};
 
 /// A follower that lacks some of its leader's records.
@@ -17,7 +16,7 @@ pub struct Lag {
     pub delays_commits: bool,
 }
 
-impl<D: Disk> Replica<D> {
+impl Replica {
     /// Empty unless this replica leads. A follower that has yet to fetch in a new epoch counts only once a record waits for it.
     pub fn lags(&self) -> impl Iterator<Item = Lag> {
         let leading = match (&self.log, &self.role) {

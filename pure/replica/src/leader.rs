@@ -31,7 +31,7 @@ use crate::isr_shrink_expand::Proposal;
 use crate::replica::own_end;
 use crate::role::Role;
 use crate::{Fetcher, Leadership, Replica};
-use log::{Config, Disk};
+use log::Config;
 use types::{BrokerEpoch, Instant, NodeId, Offset};
 
 /// Kafka's default `replica.lag.time.max.ms`, used until the caller passes another.
@@ -238,7 +238,7 @@ impl LeaderState {
     }
 }
 
-impl<D: Disk> Replica<D> {
+impl Replica {
     /// Records a follower's progress: it has everything below `offset`, and its log has not diverged.
     pub(crate) fn acknowledge(&mut self, now: Instant, fetcher: &Fetcher, offset: Offset) {
         let (Ok(log), Role::Leader(leading)) = (&self.log, &mut self.role) else { return };

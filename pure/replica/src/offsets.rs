@@ -2,7 +2,7 @@
 
 use crate::role::Role;
 use crate::{Failure, Isolation, Replica};
-use log::{Disk, Log, Reason};
+use log::{Log, Reason};
 use types::{ErrorCode, LeaderEpoch, Now, Offset, Timestamp};
 
 /// The offset that ListOffsets requests, by its special timestamps.
@@ -54,7 +54,7 @@ impl ListedOffset {
         ListedOffset { offset: Offset::NONE, timestamp: Timestamp::NONE, leader_epoch: LeaderEpoch::NONE };
 }
 
-impl<D: Disk> Replica<D> {
+impl Replica {
     /// Lookups by time cover only local records.
     pub fn list_offset(
         &mut self,
@@ -82,7 +82,7 @@ impl<D: Disk> Replica<D> {
             Isolation::LogEnd => log.end_offset(),
         };
         let undated = |offset, leader_epoch| ListedOffset { offset, timestamp: Timestamp::NONE, leader_epoch };
-        let at = |log: &Log<D>, offset| {
+        let at = |log: &Log, offset| {
             // A log without records reports the current leader's epoch.
             let unwritten = log.latest_epoch().is_none().then_some(leader_epoch);
             undated(offset, log.epoch_at(offset).or(unwritten).unwrap_or(LeaderEpoch::NONE))

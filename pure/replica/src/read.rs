@@ -2,7 +2,7 @@
 
 use crate::role::Role;
 use crate::{Failure, Replica, ReplicaView};
-use log::{Arrival, Disk, FileRange, Range};
+use log::{Arrival, FileRange, Range};
 use record::Header;
 use std::ops::ControlFlow;
 use types::{BrokerEpoch, ErrorCode, LeaderEpoch, NodeId, Now, Offset, ProducerId};
@@ -62,8 +62,8 @@ types::with_defaults! {
 
 /// The result of a read: file ranges and a consistent snapshot of the partition's offsets.
 #[derive(Clone, Debug)]
-pub struct Slice<F = log::DynFile> {
-    pub pieces: Vec<FileRange<F>>,
+pub struct Slice {
+    pub pieces: Vec<FileRange>,
     pub high_watermark: Offset,
     pub last_stable_offset: Offset,
     pub log_start_offset: Offset,
@@ -84,7 +84,7 @@ pub struct Slice<F = log::DynFile> {
     pub arrivals: Box<[Arrival]>,
 }
 
-impl<F> Slice<F> {
+impl Slice {
     /// Bytes of all pieces.
     #[must_use]
     pub fn length(&self) -> u64 {
@@ -113,8 +113,8 @@ impl<F> Slice<F> {
 /// The error of a read.
 pub type ReadError = Failure;
 
-impl<D: Disk> Replica<D> {
-    pub fn read(&mut self, now: Now, request: &Read) -> Result<Slice<D::File>, ReadError> {
+impl Replica {
+    pub fn read(&mut self, now: Now, request: &Read) -> Result<Slice, ReadError> {
         self.check_epoch(request.current_leader_epoch)?;
         self.check_reader(request)?;
         let diverging = self.divergence(request)?;
@@ -196,7 +196,7 @@ impl<D: Disk> Replica<D> {
     }
 
     /// The current offsets, without records.
-    pub fn empty_slice(&mut self) -> Result<Slice<D::File>, Failure> {
+    pub fn empty_slice(&mut self) -> Result<Slice, Failure> {
         let (high_watermark, last_stable_offset, leader_epoch) =
             (self.high_watermark, self.last_stable_offset(), self.leader_epoch);
         let log = self.online()?;
@@ -220,7 +220,7 @@ impl<D: Disk> Replica<D> {
     pub fn visit_headers(
         &mut self,
         from: Offset,
-        piece: &FileRange<D::File>,
+        piece: &FileRange,
         visit: &mut dyn FnMut(u64, &Header) -> ControlFlow<()>,
     ) -> Result<(), Failure> {
         self.check_base_offset(from, piece)?;
@@ -229,7 +229,7 @@ impl<D: Disk> Replica<D> {
     }
 
     /// See [`log::Log::check_base_offset`].
-    pub fn check_base_offset(&mut self, from: Offset, piece: &FileRange<D::File>) -> Result<(), Failure> {
+    pub fn check_base_offset(&mut self, from: Offset, piece: &FileRange) -> Result<(), Failure> {
         let checked = self.online()?.check_base_offset(from, piece);
         checked.map_err(|error| self.failure(error))
     }
@@ -240,7 +240,7 @@ impl<D: Disk> Replica<D> {
     }
 
     /// The records from `from` on, regardless of role, for a future replica in another log directory.
-    pub fn read_own(&mut self, from: Offset, max_bytes: u32) -> Result<Option<FileRange<D::File>>, Failure> {
+    pub fn read_own(&mut self, from: Offset, max_bytes: u32) -> Result<Option<FileRange>, Failure> {
         let log = self.online()?;
         let range = Range { from, upper: log.end_offset(), max_bytes, min_one_batch: true };
         let read = log.check_length(from).and_then(|()| log.check_stored_batch(from)).and_then(|()| log.read(&range));

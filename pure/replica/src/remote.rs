@@ -2,16 +2,12 @@
 
 use crate::role::Role;
 use crate::{Failure, Following, Replica};
-use log::{Disk, Error, Log};
+use log::{Error, Log};
 use types::{ErrorCode, Now};
 
-impl<D: Disk> Replica<D> {
+impl Replica {
     /// Runs `change` on the log, then brings the high watermark and the waiters in line with its new offsets.
-    pub fn with_log<T>(
-        &mut self,
-        now: Now,
-        change: impl FnOnce(&mut Log<D>) -> Result<T, Error>,
-    ) -> Result<T, Failure> {
+    pub fn with_log<T>(&mut self, now: Now, change: impl FnOnce(&mut Log) -> Result<T, Error>) -> Result<T, Failure> {
         let log = self.online()?;
         let before = (log.start_offset(), log.end_offset());
         let changed = change(log);

@@ -4,7 +4,7 @@ use crate::leader::LeaderState;
 use crate::role::Role;
 use crate::waiters::{Fired, Waiters};
 use crate::{Following, Isolation, Leadership};
-use log::{Config, Discard, Disk, Error, Log, SegmentList, Summary};
+use log::{Config, Discard, Error, Log, SegmentList, Summary};
 use std::sync::Arc;
 use types::{ErrorCode, Instant, LeaderEpoch, NodeId, Offset, PartitionEpoch};
 
@@ -26,7 +26,7 @@ pub struct CheckpointOffsets {
 }
 
 impl CheckpointOffsets {
-    pub fn of<D: Disk>(log: &Log<D>) -> CheckpointOffsets {
+    pub fn of(log: &Log) -> CheckpointOffsets {
         CheckpointOffsets {
             recovery_point: log.synced_offset(),
             log_start_offset: log.start_offset(),
@@ -75,8 +75,8 @@ impl std::fmt::Display for Failure {
     }
 }
 
-pub struct Replica<D: Disk = log::DynDisk> {
-    pub(crate) log: Result<Log<D>, Offline>,
+pub struct Replica {
+    pub(crate) log: Result<Log, Offline>,
     /// What the log left when it went offline.
     remains: Option<Box<Remains>>,
     pub(crate) me: NodeId,
@@ -114,9 +114,9 @@ pub struct Replica<D: Disk = log::DynDisk> {
 /// How long a follower waits before it retries on a full disk.
 const FULL_MS: u64 = 10_000;
 
-impl<D: Disk> Replica<D> {
+impl Replica {
     /// A replica without a known leader. `high_watermark` is the checkpointed one, or 0.
-    pub fn open(mut log: Log<D>, me: NodeId, high_watermark: Offset) -> Replica<D> {
+    pub fn open(mut log: Log, me: NodeId, high_watermark: Offset) -> Replica {
         let high_watermark = high_watermark.clamp(log.committed_offset(), log.end_offset());
         log.set_high_watermark(high_watermark);
         log.set_follows(true);
@@ -124,18 +124,18 @@ impl<D: Disk> Replica<D> {
     }
 
     /// The leader and only replica of a partition. Its records are committed as soon as they are durable enough.
-    pub fn lead(log: Log<D>, me: NodeId, leader_epoch: LeaderEpoch) -> Replica<D> {
+    pub fn lead(log: Log, me: NodeId, leader_epoch: LeaderEpoch) -> Replica {
         let mut replica = Replica::open(log, me, Offset::ZERO);
         replica.become_leader(Instant::default(), &Leadership::alone(me, leader_epoch), &[]);
         replica
     }
 
     /// A partition whose log cannot be used.
-    pub fn offline(reason: String, me: NodeId) -> Replica<D> {
+    pub fn offline(reason: String, me: NodeId) -> Replica {
         Replica::new(Err(Offline { reason, is_of_disk: false }), me, Offset::ZERO)
     }
 
-    fn new(log: Result<Log<D>, Offline>, me: NodeId, high_watermark: Offset) -> Replica<D> {
+    fn new(log: Result<Log, Offline>, me: NodeId, high_watermark: Offset) -> Replica {
         Replica {
             log,
             remains: None,
@@ -221,7 +221,7 @@ impl<D: Disk> Replica<D> {
 
     /// The log, if the partition is online, for reading its sizes, producers and offsets.
     #[must_use]
-    pub fn log(&self) -> Option<&Log<D>> {
+    pub fn log(&self) -> Option<&Log> {
         self.log.as_ref().ok()
     }
 
@@ -255,7 +255,7 @@ impl<D: Disk> Replica<D> {
     }
 
     /// Switches to a future log, which has been renamed to the current log's directory.
-    pub fn replace_log(&mut self, now: Instant, mut copy: Log<D>, directory: &str) {
+    pub fn replace_log(&mut self, now: Instant, mut copy: Log, directory: &str) {
         let Ok(log) = &self.log else { return };
         if copy.end_offset() != log.end_offset() {
             let (end, wanted) = (copy.end_offset(), log.end_offset());
@@ -433,12 +433,12 @@ impl<D: Disk> Replica<D> {
         ))
     }
 
-    pub(crate) fn online(&mut self) -> Result<&mut Log<D>, Failure> {
+    pub(crate) fn online(&mut self) -> Result<&mut Log, Failure> {
         self.log.as_mut().map_err(|offline| Failure::new(ErrorCode::KAFKA_STORAGE_ERROR, offline.reason.clone()))
     }
 
     /// The log and the leader state, if this replica is online and the leader.
-    pub(crate) fn leading(&mut self) -> Result<(&mut Log<D>, &mut LeaderState), Failure> {
+    pub(crate) fn leading(&mut self) -> Result<(&mut Log, &mut LeaderState), Failure> {
         match (&mut self.log, &mut self.role) {
             (Err(offline), _) => Err(Failure::new(ErrorCode::KAFKA_STORAGE_ERROR, offline.reason.clone())),
             (Ok(log), Role::Leader(leading)) => Ok((log, leading)),
@@ -470,6 +470,6 @@ impl<D: Disk> Replica<D> {
 }
 
 /// The end offset that this replica has stored: in the page cache, or on disk with `flush.messages=1`.
-pub(crate) fn own_end<D: Disk>(log: &Log<D>) -> Offset {
+pub(crate) fn own_end(log: &Log) -> Offset {
     if log.config().flush_messages == 1 { log.synced_offset() } else { log.end_offset() }
 }

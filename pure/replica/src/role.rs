@@ -2,7 +2,7 @@
 
 use crate::leader::LeaderState;
 use crate::{Completeness, Replica};
-use log::{Disk, Log};
+use log::Log;
 use types::{ErrorCode, Instant, LeaderEpoch, NodeId, Offset, PartitionEpoch};
 
 /// The controller's state of a partition that this broker leads.
@@ -42,7 +42,7 @@ pub(crate) enum Role {
     Follower(Following),
 }
 
-impl<D: Disk> Replica<D> {
+impl Replica {
     /// Becomes the leader, or applies a new ISR or replica set as the leader. Returns false if the state is not newer.
     ///
     /// While the ELR has members, they must have every committed record. So nothing is committed until the

@@ -1,10 +1,10 @@
 //! Schedules flushes and log maintenance, and handles their results.
 
 use crate::Replica;
-use log::{Disk, Job, JobDone, Log, SyncJob, Synced};
+use log::{Job, JobDone, Log, SyncJob, Synced};
 use types::{Instant, Now};
 
-impl<D: Disk> Replica<D> {
+impl Replica {
     /// Whether a sync should start now: none is running, and `flush.messages`, `flush.ms` or a sealed segment requires
     /// one.
     #[must_use]
@@ -17,7 +17,7 @@ impl<D: Disk> Replica<D> {
         self.is_sync_requested = self.log.as_ref().is_ok_and(|log| log.synced_offset() < log.end_offset());
     }
 
-    fn is_flush_due(&self, log: &Log<D>, now: Instant) -> bool {
+    fn is_flush_due(&self, log: &Log, now: Instant) -> bool {
         let unsynced = log.end_offset().minus(log.synced_offset());
         if unsynced <= 0 {
             return false;
@@ -31,7 +31,7 @@ impl<D: Disk> Replica<D> {
     }
 
     /// Creates the sync job that is due. Pass its result to `sync_done`.
-    pub fn start_sync(&mut self, now: Instant) -> Option<SyncJob<D>> {
+    pub fn start_sync(&mut self, now: Instant) -> Option<SyncJob> {
         let whole = self.is_flush_due(self.log.as_ref().ok()?, now);
         let log = self.log.as_mut().ok()?;
         self.syncing = true;
@@ -66,7 +66,7 @@ impl<D: Disk> Replica<D> {
     /// Periodic maintenance, about once a second: writes index entries, and rolls, deletes and compacts segments. The
     /// caller runs the jobs and passes their results to `job_done`.
     /// Retention deletes at most `segments_left` segments, and subtracts them from it.
-    pub fn tick(&mut self, now: Now, jobs: &mut Vec<Job<D>>, segments_left: &mut usize) {
+    pub fn tick(&mut self, now: Now, jobs: &mut Vec<Job>, segments_left: &mut usize) {
         let Ok(log) = &mut self.log else { return };
         let before = log.start_offset();
         let result = log.tick_within(now, jobs, segments_left);
@@ -101,7 +101,7 @@ impl<D: Disk> Replica<D> {
     }
 
     /// See [`log::Log::restart_cleaning`].
-    pub fn restart_cleaning(&mut self, now: Now) -> Option<log::CleanJob<D>> {
+    pub fn restart_cleaning(&mut self, now: Now) -> Option<log::CleanJob> {
         self.log.as_mut().ok()?.restart_cleaning(now)
     }
 
@@ -124,7 +124,7 @@ impl<D: Disk> Replica<D> {
         self.log.as_mut().ok()?.resume_purge()
     }
 
-    pub fn job_done(&mut self, now: Now, done: JobDone, jobs: &mut Vec<Job<D>>) {
+    pub fn job_done(&mut self, now: Now, done: JobDone, jobs: &mut Vec<Job>) {
         if let JobDone::Synced(synced) = done {
             self.sync_done(now, synced);
             return;

@@ -2,7 +2,7 @@
 
 use crate::Replica;
 use crate::role::Role;
-use log::{Disk, Log};
+use log::Log;
 use types::{BrokerEpoch, Instant, NodeId, Offset};
 
 /// One replica as the leader sees it.
@@ -19,7 +19,7 @@ pub struct ReplicaView {
     pub caught_up_ms_ago: Option<u64>,
 }
 
-impl<D: Disk> Replica<D> {
+impl Replica {
     /// All replicas, the leader first; empty unless this is the leader.
     #[must_use]
     pub fn replicas_view(&self, now: Instant) -> Vec<ReplicaView> {

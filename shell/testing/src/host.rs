@@ -3,7 +3,6 @@
 use crate::clock::Clock;
 use crate::network::Network;
 use broker::in_memory::{Driver, Event};
-use broker::log::MemoryDisk;
 use broker::{ConnId, Input, Level, LinkId, MetricsSnapshot, Ticket};
 use bytes::Bytes;
 use std::cell::RefCell;
@@ -152,7 +151,7 @@ impl Host {
     }
 
     /// Handles an input and all the inputs that it causes.
-    fn input(&self, input: Input<MemoryDisk>) {
+    fn input(&self, input: Input) {
         let mut driver = self.driver.borrow_mut();
         driver.push(0, input);
         while let Some((_, events)) = driver.step(self.clock.now()) {

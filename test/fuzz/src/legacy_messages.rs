@@ -1,6 +1,6 @@
 //! Message formats 0 and 1: no bytes cause a panic, and only a valid checksum makes a message.
 
-use log::{Disk, DiskFile, MemoryDisk, Open, has_legacy_messages};
+use log::{Disk, DiskFile, DynDisk, MemoryDisk, Open, has_legacy_messages};
 use record::Crc32;
 use types::Rng;
 
@@ -17,7 +17,7 @@ pub fn run(rng: &mut Rng) {
         bytes.extend(body);
     }
     bytes.extend(noise(rng));
-    let file = MemoryDisk::new(0).open("segment", Open::Create).expect("the disk works");
+    let file = DynDisk::new(&MemoryDisk::new(0)).open("segment", Open::Create).expect("the disk works");
     if !bytes.is_empty() {
         file.write_at(0, &[&bytes]).expect("the disk works");
     }

@@ -1,7 +1,7 @@
 //! The metadata log of the only voter: whatever the damage, its salvage returns no record that was not written there.
 
 use crate::damage;
-use broker::log::{Disk, MemoryDisk, Trust};
+use broker::log::{Disk, DynDisk, MemoryDisk, Trust};
 use broker::quorum::{Salvage, SalvageConfig};
 use bytes::Bytes;
 use record::{Builder, Template};
@@ -21,7 +21,9 @@ pub fn run(case: u64) {
     disk.create_folder("__cluster_metadata-0").expect("the disk works");
     disk.write_small("__cluster_metadata-0/00000000000000000000.log", &segment, true).expect("the disk works");
     let config = SalvageConfig { node: NodeId(1), voters: &[NodeId(1)], listener: None, trust: Trust::Killed };
-    if let Some(Salvage { stored: Ok(stored), .. }) = Salvage::read(&disk, &config).expect("the disk works") {
+    if let Some(Salvage { stored: Ok(stored), .. }) =
+        Salvage::read(&DynDisk::new(&disk), &config).expect("the disk works")
+    {
         assert!(stored.records.iter().all(|it| records.contains(it)), "a damaged record was accepted");
     }
 }

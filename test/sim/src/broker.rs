@@ -11,7 +11,7 @@ use broker::{
     ConnectionSecurity, Job, JobDone, JobTarget, Message, Missing, Outbox, Settings, Shard, Start, in_memory,
 };
 use bytes::Bytes;
-use log::{Disk, MemoryDisk, MemoryFile};
+use log::{Disk, MemoryDisk};
 use record::Batches;
 use std::fmt::{self, Write};
 use std::net::SocketAddr;
@@ -34,15 +34,15 @@ macro_rules! sealed {
     };
 }
 
-sealed!(Work(Job<MemoryDisk>));
-sealed!(Done(JobDone<MemoryDisk>));
-sealed!(Note(Message<MemoryDisk>));
-sealed!(ResponseFrame(broker::Frame<MemoryFile>));
+sealed!(Work(Job));
+sealed!(Done(JobDone));
+sealed!(Note(Message));
+sealed!(ResponseFrame(broker::Frame));
 
 pub struct BrokerShard {
-    shard: Shard<MemoryDisk>,
+    shard: Shard,
     /// Empty between calls; kept for its capacity.
-    outbox: Outbox<MemoryDisk>,
+    outbox: Outbox,
     /// The address that clients connect to.
     local: SocketAddr,
     kerberos: FakeKerberos,
@@ -64,11 +64,11 @@ impl Node for BrokerShard {
     }
 
     fn next_wake(&self) -> Option<Instant> {
-        in_memory::next_wake(&self.shard)
+        self.shard.next_wake()
     }
 
     fn run(job: Work) -> Done {
-        Done(in_memory::run(job.0))
+        Done(job.0.run())
     }
 
     fn is_remote(job: &Work) -> bool {
@@ -85,8 +85,8 @@ impl Node for BrokerShard {
 }
 
 impl BrokerShard {
-    pub fn deliver(&mut self, now: Now, input: broker::Input<MemoryDisk>, out: &mut Vec<OutputOf<Self>>) {
-        in_memory::handle(&mut self.shard, now, input, &mut self.outbox);
+    pub fn deliver(&mut self, now: Now, input: broker::Input, out: &mut Vec<OutputOf<Self>>) {
+        self.shard.handle(now, input, &mut self.outbox);
         if self.first_image.is_none() && self.shard.follows_controller() {
             self.first_image = Some(self.shard.image().clone());
         }
@@ -103,11 +103,11 @@ impl BrokerShard {
         out.extend(self.outbox.outputs.drain(..).filter_map(output));
     }
 
-    pub fn shard(&self) -> &Shard<MemoryDisk> {
+    pub fn shard(&self) -> &Shard {
         &self.shard
     }
 
-    fn input(&self, input: InputOf<BrokerShard>) -> broker::Input<MemoryDisk> {
+    fn input(&self, input: InputOf<BrokerShard>) -> broker::Input {
         use broker::Input as To;
         use node::Input as From;
         match input {
@@ -164,7 +164,7 @@ fn request(frame: &Bytes) -> Option<String> {
     Some(text)
 }
 
-fn output(output: broker::Output<MemoryDisk>) -> Option<OutputOf<BrokerShard>> {
+fn output(output: broker::Output) -> Option<OutputOf<BrokerShard>> {
     use broker::Output as From;
     use node::Output as To;
     Some(match output {
@@ -273,11 +273,8 @@ impl Program for BrokerProgram {
         };
         let storage = self.bucket.clone().map(|(bucket, layout)| Storage::new(bucket, layout));
         let bucket = self.bucket.as_ref().map(|(bucket, _)| bucket);
-        let booted = match self.memory.clone() {
-            Some(memory) => in_memory::boot_with_budget(start, storage, memory),
-            None => in_memory::boot_with_bucket(start, storage),
-        };
-        let mut booted = booted.map_err(|error| error.to_string())?;
+        let memory = self.memory.clone().unwrap_or_else(|| broker::embedded_budget(&start.settings));
+        let mut booted = broker::boot(start, storage, memory).map_err(|error| error.to_string())?;
         booted.shards.iter_mut().for_each(|shard| shard.set_schema_validator(self.registry.validator()));
         let local = SocketAddr::new(self.host.parse().expect("hosts are addresses here"), PORT);
         Ok(booted

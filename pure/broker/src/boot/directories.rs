@@ -37,9 +37,8 @@ struct Planned {
 }
 
 /// Whether a node with these log directories has never run.
-pub fn is_new<D: Disk>(disks: &[Result<D, Missing>]) -> bool {
-    let disks: Vec<_> = disks.iter().map(|disk| disk.as_ref().map(DynDisk::new).map_err(Missing::clone)).collect();
-    metadata_dir(&disks).is_ok_and(|at| {
+pub fn is_new(disks: &[Result<DynDisk, Missing>]) -> bool {
+    metadata_dir(disks).is_ok_and(|at| {
         disks[at].as_ref().is_ok_and(|disk| !disk.exists(MetaProperties::FILE) && !has_metadata_log(disk))
     })
 }

@@ -39,9 +39,9 @@ use types::memory::{self, Budget};
 use types::{NodeId, Now, Rng, ShardId, Text, Uuid};
 
 /// The inputs of a broker's startup.
-pub struct Start<D: Disk = DynDisk> {
+pub struct Start {
     /// The log directories, or why they are unusable. The one with the metadata log must be usable.
-    pub disks: Vec<Result<D, Missing>>,
+    pub disks: Vec<Result<DynDisk, Missing>>,
     pub settings: Settings,
     /// The number of shards that host partitions.
     pub shards: u16,
@@ -73,12 +73,14 @@ pub struct Start<D: Disk = DynDisk> {
     pub security: Security,
 }
 
-/// The contents of the public `Booted`.
-pub(crate) struct Booted {
+/// A broker about to run: each shard gets `Input::Started` first.
+pub struct Booted {
     pub shards: Vec<Shard>,
     pub node_id: NodeId,
     pub cluster_id: Text,
+    /// The configured advertised addresses.
     pub advertised: Vec<(Text, u16)>,
+    /// For the operator.
     pub notes: Vec<(Level, String)>,
 }
 
@@ -95,7 +97,7 @@ impl fmt::Display for BootError {
 impl std::error::Error for BootError {}
 
 /// What `boot` would do with the log directories, one line each. Writes nothing.
-pub(crate) fn describe_plan(start: &Start) -> Result<Vec<String>, BootError> {
+pub fn describe_startup(start: &Start) -> Result<Vec<String>, BootError> {
     Ok(Plan::new(start, None, &mut Rng::new(start.seed))?.describe())
 }
 
@@ -106,15 +108,14 @@ pub fn configured_budget_bytes(settings: &Settings) -> Option<usize> {
 }
 
 /// The budget of a broker whose caller does not know the machine's memory.
-pub(crate) fn embedded_budget(settings: &Settings) -> Arc<Budget> {
+#[must_use]
+pub fn embedded_budget(settings: &Settings) -> Arc<Budget> {
     Budget::new(configured_budget_bytes(settings).unwrap_or(memory::EMBEDDED_BUDGET_BYTES))
 }
 
-pub(crate) fn boot(
-    start: Start,
-    storage: Option<Arc<remote::Storage>>,
-    memory: Arc<Budget>,
-) -> Result<Booted, BootError> {
+/// Builds the shards of a broker. `storage` is the bucket that `vltava.remote.storage.url` names. Other parts of the process
+/// may draw on `memory` too.
+pub fn boot(start: Start, storage: Option<Arc<remote::Storage>>, memory: Arc<Budget>) -> Result<Booted, BootError> {
     let mut rng = Rng::new(start.seed);
     let (settings, now) = (start.settings.clone(), start.now);
     if settings.has(setting!(METADATA_HOME)) {
@@ -297,20 +298,20 @@ fn registration(node: &Node, directories: &[Directory], rng: &mut Rng) -> Broker
 /// The settings under the dynamic configs in this node's metadata log, for the listeners that start before it is replayed. A log
 /// that cannot be read is left to `boot`, which recovers or reports it.
 #[must_use]
-pub fn stored_settings<D: Disk>(disks: &[D], given: &Settings) -> Option<Settings> {
+pub fn stored_settings(disks: &[DynDisk], given: &Settings) -> Option<Settings> {
     Some(given.with_dynamic(&stored_metadata(disks)?))
 }
 
 /// The metadata in a stopped node's log. `None` if it has no log, or one that cannot be read.
 #[must_use]
-pub fn stored_metadata<D: Disk>(disks: &[D]) -> Option<Image> {
-    stored_image(DynDisk::all(disks).iter().find(|disk| has_metadata_log(disk))?)
+pub fn stored_metadata(disks: &[DynDisk]) -> Option<Image> {
+    stored_image(disks.iter().find(|disk| has_metadata_log(disk))?)
 }
 
 /// A stopped node's copy of the metadata in ZooKeeper. `None` if it has no copy, or one that cannot be read.
 #[must_use]
-pub fn copied_metadata<D: Disk>(disks: &[D]) -> Option<Image> {
-    let copy = DynDisk::all(disks).iter().find_map(|disk| local_copy::read(disk).ok()?)?;
+pub fn copied_metadata(disks: &[DynDisk]) -> Option<Image> {
+    let copy = disks.iter().find_map(|disk| local_copy::read(disk).ok()?)?;
     takeover::image_of(copy.records).ok()
 }
 

@@ -2,7 +2,7 @@
 
 use crate::log_dir::offline;
 use crate::takeover::image_of;
-use log::{Disk, DynDisk};
+use log::DynDisk;
 pub use metadata::backup_history::FORK_OFFSETS;
 use metadata::config::Settings;
 use quorum::Endpoint;
@@ -29,8 +29,8 @@ pub struct Stored {
 }
 
 /// A log that cannot be read is left to `boot`, which recovers or reports it.
-pub fn read<D: Disk>(disk: &D, settings: &Settings) -> Option<Stored> {
-    let log = quorum::read_stored(&DynDisk::new(disk), super::controller_listener(settings).as_ref()).ok()?;
+pub fn read(disk: &DynDisk, settings: &Settings) -> Option<Stored> {
+    let log = quorum::read_stored(disk, super::controller_listener(settings).as_ref()).ok()?;
     let image = image_of(log.records).ok()?;
     let origin = match image.borrows_bucket() {
         true => Some(Origin::Rehearsal),
@@ -41,9 +41,9 @@ pub fn read<D: Disk>(disk: &D, settings: &Settings) -> Option<Stored> {
 }
 
 /// Gives a node that was just restored read-only a cluster id of its own.
-pub fn begin_rehearsal<D: Disk>(disk: &D, source: &str, rng: &mut Rng) -> Result<(), String> {
+pub fn begin_rehearsal(disk: &DynDisk, source: &str, rng: &mut Rng) -> Result<(), String> {
     let cluster_id = rehearsal::cluster_id(source, Uuid::random(rng));
-    offline::change_all(&[DynDisk::new(disk)], |overview| offline::rename_cluster(overview, &cluster_id))
+    offline::change_all(std::slice::from_ref(disk), |overview| offline::rename_cluster(overview, &cluster_id))
 }
 
 /// Every address of the source's nodes, from its newest readable backup.

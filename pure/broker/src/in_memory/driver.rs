@@ -2,13 +2,12 @@
 //!
 //! The caller supplies the clock and the network: it queues inputs, passes the time to each step and handles the events.
 
-use super::{boot_with_bucket, read_frame};
+use super::read_frame;
 use crate::{
     AuditEvent, BootError, Booted, ConnId, Input, Job, Level, LinkId, MetricsSnapshot, Outbox, Output, Shard, Start,
     Ticket,
 };
 use bytes::Bytes;
-use log::MemoryDisk;
 use std::collections::VecDeque;
 use std::sync::Arc;
 use types::{Instant, Now, ShardId, Text};
@@ -20,16 +19,16 @@ pub struct Driver {
     pub cluster_id: Text,
     /// The log lines of the boot, which precede all events.
     pub notes: Vec<(Level, String)>,
-    shards: Vec<Shard<MemoryDisk>>,
-    queue: VecDeque<(usize, Input<MemoryDisk>)>,
+    shards: Vec<Shard>,
+    queue: VecDeque<(usize, Input)>,
     /// A shard that handles no input, and the inputs that wait for it.
-    blocked: Option<(usize, Vec<Input<MemoryDisk>>)>,
+    blocked: Option<(usize, Vec<Input>)>,
     /// A read runs only once it is released, so its file may have changed. A refresh runs at once, and its result waits.
-    held_reads: VecDeque<(usize, Ticket, Job<MemoryDisk>)>,
-    held_refreshes: VecDeque<(usize, Input<MemoryDisk>)>,
-    held_jobs: Vec<(usize, Ticket, Job<MemoryDisk>)>,
+    held_reads: VecDeque<(usize, Ticket, Job)>,
+    held_refreshes: VecDeque<(usize, Input)>,
+    held_jobs: Vec<(usize, Ticket, Job)>,
     /// `None` unless jobs are deferred.
-    deferred_jobs: Option<VecDeque<(usize, Ticket, Job<MemoryDisk>)>>,
+    deferred_jobs: Option<VecDeque<(usize, Ticket, Job)>>,
 }
 
 /// The jobs that wait for the caller. All others run immediately, and their results join the queue.
@@ -71,8 +70,9 @@ pub enum Event {
 
 impl Driver {
     /// Builds the shards. Each needs `Input::Started` as its first input.
-    pub fn boot(start: Start<MemoryDisk>, storage: Option<Arc<remote::Storage>>) -> Result<Driver, BootError> {
-        let Booted { shards, cluster_id, notes, .. } = boot_with_bucket(start, storage)?;
+    pub fn boot(start: Start, storage: Option<Arc<remote::Storage>>) -> Result<Driver, BootError> {
+        let memory = crate::embedded_budget(&start.settings);
+        let Booted { shards, cluster_id, notes, .. } = crate::boot(start, storage, memory)?;
         Ok(Driver {
             hold: Hold::default(),
             cluster_id,
@@ -111,12 +111,12 @@ impl Driver {
     }
 
     /// Queues an input.
-    pub fn push(&mut self, shard: usize, input: Input<MemoryDisk>) {
+    pub fn push(&mut self, shard: usize, input: Input) {
         self.queue.push_back((shard, input));
     }
 
     /// Queues an input ahead of all others.
-    pub fn push_front(&mut self, shard: usize, input: Input<MemoryDisk>) {
+    pub fn push_front(&mut self, shard: usize, input: Input) {
         self.queue.push_front((shard, input));
     }
 
@@ -134,7 +134,7 @@ impl Driver {
         Some((shard, out.outputs.into_iter().filter_map(|output| self.execute(shard, output)).collect()))
     }
 
-    fn execute(&mut self, shard: usize, output: Output<MemoryDisk>) -> Option<Event> {
+    fn execute(&mut self, shard: usize, output: Output) -> Option<Event> {
         match output {
             Output::Send { connection, frame } => Some(Event::Response { connection, frame: read_frame(&frame) }),
             Output::Close { connection, reason } => Some(Event::Close { connection, reason }),
@@ -172,14 +172,14 @@ impl Driver {
         }
     }
 
-    fn start_job(&mut self, shard: usize, ticket: Ticket, job: Job<MemoryDisk>) {
+    fn start_job(&mut self, shard: usize, ticket: Ticket, job: Job) {
         match &mut self.deferred_jobs {
             Some(deferred) => deferred.push_back((shard, ticket, job)),
             None => self.run_job(shard, ticket, job),
         }
     }
 
-    fn run_job(&mut self, shard: usize, ticket: Ticket, job: Job<MemoryDisk>) {
+    fn run_job(&mut self, shard: usize, ticket: Ticket, job: Job) {
         if self.hold.checkpoints && matches!(job, Job::Checkpoint(_))
             || self.hold.snapshot_loads && matches!(job, Job::LoadSnapshot(_))
         {

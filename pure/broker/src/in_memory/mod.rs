@@ -7,11 +7,11 @@ mod driver;
 
 pub use driver::{Driver, Event, Hold};
 
-use crate::{BootError, Booted, Frame, Input, Job, JobDone, Listener, Missing, Outbox, Settings, Shard, Start};
+use crate::{Frame, Listener, Missing, Settings, Start};
 use bytes::Bytes;
-use log::{MemoryDisk, MemoryFile};
+use log::{DynDisk, MemoryDisk};
 use std::sync::Arc;
-use types::{Instant, Now, Text};
+use types::{Now, Text};
 
 /// Returns the parameters of a standalone broker with one shard, seed 0 and no security. Callers override the rest.
 #[must_use]
@@ -20,9 +20,9 @@ pub fn standalone(
     settings: Settings,
     listeners: Vec<Listener>,
     now: Now,
-) -> Start<MemoryDisk> {
+) -> Start {
     Start {
-        disks,
+        disks: disks.into_iter().map(|disk| disk.map(|disk| DynDisk::new(&disk))).collect(),
         settings,
         shards: 1,
         has_control_shard: false,
@@ -50,41 +50,10 @@ pub fn listener(host: &str, port: u16) -> Listener {
 }
 
 /// Reads a response into one buffer. Fails if one of its files is unreadable or has been truncated.
-pub fn read_frame(frame: &Frame<MemoryFile>) -> Result<Bytes, String> {
+pub fn read_frame(frame: &Frame) -> Result<Bytes, String> {
     let bytes = frame.read_whole().map_err(|error| error.to_string())?;
     if bytes.len() as u64 != frame.length() {
         return Err(format!("only {} of {} bytes could be read", bytes.len(), frame.length()));
     }
     Ok(bytes)
-}
-
-pub fn boot(start: Start<MemoryDisk>) -> Result<Booted<MemoryDisk>, BootError> {
-    crate::typed::boot(start)
-}
-
-pub fn boot_with_bucket(
-    start: Start<MemoryDisk>,
-    storage: Option<Arc<remote::Storage>>,
-) -> Result<Booted<MemoryDisk>, BootError> {
-    crate::typed::boot_with_bucket(start, storage)
-}
-
-pub fn boot_with_budget(
-    start: Start<MemoryDisk>,
-    storage: Option<Arc<remote::Storage>>,
-    memory: Arc<types::memory::Budget>,
-) -> Result<Booted<MemoryDisk>, BootError> {
-    crate::typed::boot_with_budget(start, storage, memory)
-}
-
-pub fn handle(shard: &mut Shard<MemoryDisk>, now: Now, input: Input<MemoryDisk>, out: &mut Outbox<MemoryDisk>) {
-    shard.handle(now, input, out);
-}
-
-pub fn next_wake(shard: &Shard<MemoryDisk>) -> Option<Instant> {
-    shard.next_wake()
-}
-
-pub fn run(job: Job<MemoryDisk>) -> JobDone<MemoryDisk> {
-    job.run()
 }

@@ -17,7 +17,6 @@
 
 use super::Message;
 use super::operation::{PartitionOp, ShardOp};
-use log::Disk;
 use std::collections::VecDeque;
 use types::ShardId;
 
@@ -25,10 +24,11 @@ use types::ShardId;
 const OVERTAKEN_MAX: u8 = 8;
 
 /// It needs no limit of its own: each message belongs to a request or a fetch session, and those are limited.
-pub struct Inbox<D: Disk> {
-    front: VecDeque<(ShardId, Message<D>)>,
+#[derive(Default)]
+pub struct Inbox {
+    front: VecDeque<(ShardId, Message)>,
     /// The calls that may still be overtaken.
-    back: VecDeque<(ShardId, Message<D>)>,
+    back: VecDeque<(ShardId, Message)>,
     overtaken: u8,
 }
 
@@ -39,15 +39,9 @@ enum Order {
     Strict,
 }
 
-impl<D: Disk> Default for Inbox<D> {
-    fn default() -> Self {
-        Inbox { front: VecDeque::new(), back: VecDeque::new(), overtaken: 0 }
-    }
-}
-
-impl<D: Disk> Inbox<D> {
+impl Inbox {
     /// Adjacent notifications are merged, as are the outcomes of one call.
-    pub fn push(&mut self, from: ShardId, message: Message<D>) {
+    pub fn push(&mut self, from: ShardId, message: Message) {
         match order(&message) {
             Order::Yields => return self.back.push_back((from, message)),
             Order::Strict => self.front.append(&mut self.back),
@@ -64,7 +58,7 @@ impl<D: Disk> Inbox<D> {
         }
     }
 
-    pub fn pop(&mut self) -> Option<(ShardId, Message<D>)> {
+    pub fn pop(&mut self) -> Option<(ShardId, Message)> {
         self.overtaken = (self.overtaken + 1) % OVERTAKEN_MAX;
         if self.overtaken == 0 {
             self.front.extend(self.back.pop_front());
@@ -78,7 +72,7 @@ impl<D: Disk> Inbox<D> {
     }
 }
 
-fn order<D: Disk>(message: &Message<D>) -> Order {
+fn order(message: &Message) -> Order {
     match message {
         Message::Call { works, .. } => {
             let orders = works.iter().map(|(_, shard_op)| order_of_operation(shard_op));
@@ -111,7 +105,6 @@ fn order_of_operation(shard_op: &ShardOp) -> Order {
 mod tests {
     use super::*;
     use crate::interface::operation::CallId;
-    use log::DynDisk;
 
     /// `c` is a client's call, `x` its cancellation, `n` a notification, `p` a ping and `s` a stop.
     fn message(letter: char) -> Message {
@@ -126,7 +119,7 @@ mod tests {
 
     /// The positions of the messages, in the order of their delivery.
     fn delivered(letters: &str) -> Vec<u16> {
-        let mut inbox = Inbox::<DynDisk>::default();
+        let mut inbox = Inbox::default();
         (0..).zip(letters.chars()).for_each(|(at, letter)| inbox.push(ShardId(at), message(letter)));
         std::iter::from_fn(|| inbox.pop()).map(|(from, _)| from.0).collect()
     }
@@ -140,7 +133,7 @@ mod tests {
 
     #[test]
     fn a_call_is_not_overtaken_for_ever() {
-        let mut inbox = Inbox::<DynDisk>::default();
+        let mut inbox = Inbox::default();
         inbox.push(ShardId(1), message('c'));
         let mut next = || {
             inbox.push(ShardId(0), message('p'));

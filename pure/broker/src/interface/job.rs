@@ -1,6 +1,5 @@
 //! Jobs: slow or blocking disk work that a shard hands to another thread, and their results.
 
-use crate::interface::Opaque;
 use crate::interface::backup::{BackedUp, BackupJob};
 use crate::interface::log_swap::{Swap, Swapping};
 use crate::interface::operation::ReplyTo;
@@ -10,7 +9,8 @@ use crate::interface::snapshot_load::{LoadedSnapshot, SnapshotLoad};
 use crate::log_dir::Checkpoint;
 use bytes::Bytes;
 use log::{
-    CleanProgress, Compaction, Disk, DiskError, DiskFile, DynDisk, Evidence, FileRange, Log, Recovery, Report, Synced,
+    CleanProgress, Compaction, Disk, DiskError, DiskFile, DynDisk, DynFile, Evidence, FileRange, Log, Recovery, Report,
+    Synced,
 };
 use metadata::Image;
 use metadata::balancer::{Plan, Situation};
@@ -22,7 +22,7 @@ use types::memory::Pool;
 pub(crate) const SCAN_BYTES: usize = 2 << 20;
 
 /// A job, to be run on another thread or by the simulator.
-pub enum Job<D: Disk = DynDisk> {
+pub enum Job {
     /// Opens a partition's log.
     Recover(Box<Recover>),
     /// Syncs, removals and compactions of a partition's log.
@@ -30,11 +30,11 @@ pub enum Job<D: Disk = DynDisk> {
     /// Continues a throttled compaction.
     Compact(CompactionStep),
     /// Loads ranges into the page cache.
-    Warm(Vec<FileRange<D::File>>),
+    Warm(Vec<FileRange>),
     /// Reads ranges into memory, for a loading coordinator.
-    Read(Vec<FileRange<D::File>>),
+    Read(Vec<FileRange>),
     /// Removes the directory of a deleted partition.
-    RemoveFolder { disk: D, path: String },
+    RemoveFolder { disk: DynDisk, path: String },
     /// Replaces a log with its future log.
     Swap(Box<Swap>),
     /// Writes the checkpoint files of a log directory.
@@ -57,7 +57,7 @@ pub enum Job<D: Disk = DynDisk> {
 
 /// A compaction, and how much it may read and write now.
 pub struct CompactionStep {
-    pub(crate) compaction: Box<Compaction<DynDisk>>,
+    pub(crate) compaction: Box<Compaction>,
     pub(crate) bytes_max: u64,
 }
 
@@ -104,17 +104,17 @@ pub enum JobClass {
 }
 
 /// What a job accesses first, which identifies its log directory.
-pub enum JobTarget<'a, D: Disk> {
-    Disk(&'a D),
-    File(&'a D::File),
+pub enum JobTarget<'a> {
+    Disk(&'a DynDisk),
+    File(&'a DynFile),
 }
 
 /// The outcome of a job.
-pub enum JobDone<D: Disk = DynDisk> {
-    Recovered(Result<Opaque<D, Box<(Log, Report)>>, log::Error>),
+pub enum JobDone {
+    Recovered(Result<Box<(Log, Report)>, log::Error>),
     Log(log::JobDone),
     /// With the bytes that the step has read and written.
-    Compacted((CleanProgress<DynDisk>, u64)),
+    Compacted((CleanProgress, u64)),
     Warmed(Result<(), DiskError>),
     Read(Result<Bytes, DiskError>),
     Removed(Result<(), DiskError>),
@@ -181,13 +181,13 @@ impl JobFor {
     }
 }
 
-impl<D: Disk> std::fmt::Debug for Job<D> {
+impl std::fmt::Debug for Job {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.write_str(self.name())
     }
 }
 
-impl<D: Disk> std::fmt::Debug for JobDone<D> {
+impl std::fmt::Debug for JobDone {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.write_str(match self {
             JobDone::Recovered(_) => "recovered",
@@ -209,7 +209,7 @@ impl<D: Disk> std::fmt::Debug for JobDone<D> {
     }
 }
 
-impl<D: Disk> Job<D> {
+impl Job {
     #[must_use]
     pub fn name(&self) -> &'static str {
         match self {
@@ -274,10 +274,37 @@ impl<D: Disk> Job<D> {
             | Job::Swap(_) => JobClass::Foreground,
         }
     }
-}
 
-impl Job {
-    pub(crate) fn execute(self) -> JobDone {
+    /// `None` if the job uses no log directory.
+    #[must_use]
+    pub fn target(&self) -> Option<JobTarget<'_>> {
+        let disk = match self {
+            Job::Warm(ranges) | Job::Read(ranges) => return ranges.first().map(|range| JobTarget::File(&range.file)),
+            Job::RemoveFolder { disk, .. } => disk,
+            Job::Remote(_) | Job::Backup(_) | Job::Plan(_) | Job::LoadSnapshot(_) | Job::RefreshSchemas(_) => {
+                return None;
+            }
+            Job::Recover(recovery) => &recovery.disk,
+            Job::Log(job) => job.disk(),
+            Job::Compact(step) => step.compaction.disk(),
+            Job::Repair(job) => job.disk()?,
+            Job::Swap(swap) => &swap.to,
+            Job::Checkpoint(checkpoint) => &checkpoint.disk,
+            Job::Snapshot(snapshot) => snapshot.0.disk(),
+        };
+        Some(JobTarget::Disk(disk))
+    }
+
+    /// Does the work, which may block on the disk or the network.
+    #[must_use]
+    pub fn run(self) -> JobDone {
+        let done = self.execute();
+        // A shard has several job threads, and the memory budget does not cover buffers that they keep between jobs.
+        record::release_buffers();
+        done
+    }
+
+    fn execute(self) -> JobDone {
         match self {
             Job::Recover(job) => JobDone::Recovered(job.run().map(Box::new)),
             Job::Log(job) => JobDone::Log(job.run()),

@@ -42,7 +42,7 @@ use crate::interface::security::{ConnectionSecurity, PeerListener};
 use crate::log_dir::CheckpointRow;
 use bytes::Bytes;
 use core::net::SocketAddr;
-use log::{Disk, DiskFile, DynDisk, DynFile};
+use log::{DiskFile, DynFile};
 use metadata::config::Settings;
 use metadata::{Delta, Image};
 use std::sync::Arc;
@@ -51,18 +51,6 @@ use types::{NodeId, PartitionIndex, ShardId, Text};
 /// Shards set the timers of their periodic work to multiples of this, so that one thread can wake for all of them.
 pub const TICK_US: u64 = TICK_MS * 1000;
 pub(crate) const TICK_MS: u64 = 250;
-
-/// `T`, whatever the disk `D` is. It marks a payload that the shell only passes on, and that therefore keeps its `DynDisk`.
-pub type Opaque<D, T> = <D as Independent<T>>::Type;
-
-/// Lets `Opaque` have a parameter that it does not depend on.
-pub trait Independent<T> {
-    type Type;
-}
-
-impl<D, T> Independent<T> for D {
-    type Type = T;
-}
 
 /// Identifies a connection. Unique within the process, and higher for one that was accepted later.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -78,7 +66,7 @@ pub struct LinkId(pub u64);
 pub struct Ticket(pub u64);
 
 /// An event for a shard to handle.
-pub enum Input<D: Disk = DynDisk> {
+pub enum Input {
     /// The first input of a shard: it may start its jobs.
     Started,
     /// A connection from `peer` was accepted at `local`, which is advertised to the client unless
@@ -131,11 +119,11 @@ pub enum Input<D: Disk = DynDisk> {
     /// A job has ended.
     JobDone {
         ticket: Ticket,
-        done: JobDone<D>,
+        done: JobDone,
     },
     FromShard {
         from: ShardId,
-        message: Message<D>,
+        message: Message,
     },
     /// Requests metrics, which `Output::Observed` returns with the same ticket.
     Observe {
@@ -164,11 +152,11 @@ pub enum Input<D: Disk = DynDisk> {
 }
 
 /// An action for the shell to execute.
-pub enum Output<D: Disk = DynDisk> {
+pub enum Output {
     /// Send a response. The frames of one connection are sent in order.
     Send {
         connection: ConnId,
-        frame: Frame<D::File>,
+        frame: Frame,
     },
     /// Close the connection after flushing earlier frames. The reason is for a rate-limited log line, and is `None` if
     /// the client did nothing wrong.
@@ -204,11 +192,11 @@ pub enum Output<D: Disk = DynDisk> {
     /// Run the job elsewhere (`job.run()`) and hand its result back as `Input::JobDone`.
     Job {
         ticket: Ticket,
-        job: Job<D>,
+        job: Job,
     },
     ToShard {
         to: ShardId,
-        message: Message<D>,
+        message: Message,
     },
     /// Maintain a session with the ZooKeeper that holds or held the cluster's metadata, reconnecting whenever it ends,
     /// or close it permanently.
@@ -281,18 +269,13 @@ impl LogFields {
 }
 
 /// The outputs of one input, in order.
-pub struct Outbox<D: Disk = DynDisk> {
-    pub outputs: Vec<Output<D>>,
+#[derive(Default)]
+pub struct Outbox {
+    pub outputs: Vec<Output>,
 }
 
-impl<D: Disk> Default for Outbox<D> {
-    fn default() -> Self {
-        Outbox { outputs: Vec::new() }
-    }
-}
-
-impl<D: Disk> Outbox<D> {
-    pub fn push(&mut self, output: Output<D>) {
+impl Outbox {
+    pub fn push(&mut self, output: Output) {
         self.outputs.push(output);
     }
 
@@ -307,34 +290,32 @@ impl<D: Disk> Outbox<D> {
 
 /// A response with its length prefix: bytes, and ranges of segment files that are never copied into memory.
 #[derive(Clone)]
-pub struct Frame<F = DynFile> {
+pub struct Frame {
     pub head: Bytes,
-    pub rest: Vec<Part<F>>,
+    pub rest: Vec<Part>,
 }
 
 #[derive(Clone)]
-pub enum Part<F = DynFile> {
+pub enum Part {
     Bytes(Bytes),
-    File { file: F, position: u64, length: u32 },
+    File { file: DynFile, position: u64, length: u32 },
 }
 
-impl<F> Frame<F> {
+impl Frame {
     #[must_use]
-    pub fn of(head: Bytes) -> Frame<F> {
+    pub fn of(head: Bytes) -> Frame {
         Frame { head, rest: Vec::new() }
     }
 
     #[must_use]
     pub fn length(&self) -> u64 {
-        let part = |part: &Part<F>| match part {
+        let part = |part: &Part| match part {
             Part::Bytes(bytes) => bytes.len() as u64,
             Part::File { length, .. } => u64::from(*length),
         };
         self.head.len() as u64 + self.rest.iter().map(part).sum::<u64>()
     }
-}
 
-impl<F: DiskFile> Frame<F> {
     /// The whole frame in one buffer. For the simulator and for links that must encrypt.
     pub fn read_whole(&self) -> Result<Bytes, log::DiskError> {
         let mut whole = Vec::from(&self.head[..]);
@@ -355,14 +336,14 @@ impl<F: DiskFile> Frame<F> {
 
 /// A message between shards. The outcomes of a `Call` come back in one `Return`, except that each delayed outcome has
 /// its own.
-pub enum Message<D: Disk = DynDisk> {
+pub enum Message {
     Call {
         call: CallId,
         works: Vec<(u32, ShardOp)>,
     },
     Return {
         call: CallId,
-        outcomes: Vec<(u32, Opaque<D, Outcome>)>,
+        outcomes: Vec<(u32, Outcome)>,
     },
     /// The caller no longer waits.
     Cancel {

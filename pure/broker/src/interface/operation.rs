@@ -6,7 +6,6 @@ use crate::log_dir::CheckpointRow;
 use coordinator::machine::Producer;
 use coordinator::{group, transaction};
 use log::repair::{Salvaged, Wanted};
-use log::{Disk, DynDisk};
 use metadata::controller::{self, LastStop};
 use metadata::{Broker, Refused};
 use record::Rejected;
@@ -374,7 +373,7 @@ impl PartitionOp {
     }
 }
 
-pub enum Outcome<D: Disk = DynDisk> {
+pub enum Outcome {
     /// Not completed yet, or not waited for.
     Pending,
     Refused {
@@ -394,7 +393,7 @@ pub enum Outcome<D: Disk = DynDisk> {
         /// deleted.
         log_start_offset: Option<Offset>,
     },
-    Fetched(Slice<D::File>),
+    Fetched(Slice),
     Changed,
     Listed(ListedOffset),
     /// Omits the partitions that failed.
@@ -415,7 +414,7 @@ pub enum Outcome<D: Disk = DynDisk> {
     ShareState(Box<coordinator::share_state::Reply>),
     /// In the order of the requested partitions.
     EndOffsets(Vec<Result<Offset, ErrorCode>>),
-    Share(Box<share::Reply<D::File>>),
+    Share(Box<share::Reply>),
     Controller(controller::Reply),
     Quorum(Box<quorum::Response>),
     /// `None` if this node does not lead the quorum.

@@ -127,15 +127,15 @@ impl Acquired {
 
 /// Locked records, and the whole batches that hold them.
 #[derive(Debug)]
-pub struct Delivery<F = log::DynFile> {
+pub struct Delivery {
     pub acquired: Vec<Acquired>,
-    pub pieces: Vec<FileRange<F>>,
+    pub pieces: Vec<FileRange>,
 }
 
 #[derive(Debug)]
-pub struct Fetched<F = log::DynFile> {
+pub struct Fetched {
     /// Only partitions with records or an error.
-    pub partitions: Vec<(TopicPartition, Result<Delivery<F>, Refused>)>,
+    pub partitions: Vec<(TopicPartition, Result<Delivery, Refused>)>,
     pub left: FetchLimits,
     /// A partition waits for the share coordinator or the disk.
     pub is_loading: bool,
@@ -143,12 +143,12 @@ pub struct Fetched<F = log::DynFile> {
 
 /// Operations without a result complete with `Outcome::Changed`.
 #[derive(Debug)]
-pub enum Reply<F = log::DynFile> {
+pub enum Reply {
     /// The number of sessions on the shard.
     Sessions(usize),
     /// `None` if the shard does not have the session.
     Session(Option<SessionView>),
-    Fetched(Fetched<F>),
+    Fetched(Fetched),
     Bytes(u64),
 }
 

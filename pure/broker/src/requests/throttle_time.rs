@@ -61,7 +61,7 @@ impl ThrottleTimeField {
     }
 
     /// Sets the field, unless it is already higher.
-    pub fn raise_to<F>(self, frame: &mut Frame<F>, wait_ms: i32) {
+    pub fn raise_to(self, frame: &mut Frame, wait_ms: i32) {
         let Some(at) = self.place(&frame.head).filter(|at| at + 4 <= frame.head.len()) else { return };
         if wait_ms > self.wait_ms(&frame.head) {
             let mut head = BytesMut::from(&frame.head[..]);
@@ -81,7 +81,7 @@ mod tests {
         let message = wire::sample::MESSAGES.iter().find(|it| it.name == name).expect("it is in the schema");
         for version in message.versions.clone() {
             let field = ThrottleTimeField { key: body.key(), version, is_enveloped: false };
-            let mut frame: Frame<()> = Frame::of(wire::encode_response(7, version, body).buffer.freeze());
+            let mut frame = Frame::of(wire::encode_response(7, version, body).buffer.freeze());
             let first = first_version(body.key()).is_none_or(|first| version >= first);
             let expected = if first { expected } else { 0 };
             assert_eq!(field.wait_ms(&frame.head), expected, "{} {version}", body.key());

@@ -344,15 +344,14 @@ impl Restore {
     }
 
     /// Makes an empty directory the only voter of the restored cluster. `reports` are those of all `partitions`.
-    pub fn apply<D: Disk>(
+    pub fn apply(
         &self,
-        (disk, node): (&D, NodeId),
+        (disk, node): (&DynDisk, NodeId),
         reports: &[PartitionReport],
         mode: Mode,
         now: Now,
         rng: &mut Rng,
     ) -> Result<(), String> {
-        let disk = &DynDisk::new(disk);
         let mode = if self.image.borrows_bucket() { Mode::ReadOnly } else { mode };
         if mode == Mode::Replace && !self.selection.topics.is_empty() {
             return Err(
@@ -387,7 +386,7 @@ impl Restore {
 }
 
 /// Fails unless no node has used the directory.
-pub fn check_empty<D: Disk>(disk: &D) -> Result<(), String> {
+pub fn check_empty(disk: &DynDisk) -> Result<(), String> {
     match disk.list("").map_err(|error| error.to_string())?.iter().find(|name| *name != "lost+found") {
         Some(name) => {
             Err(format!("{} is not empty: it contains {name}. Restore into an empty directory", disk.describe("")))

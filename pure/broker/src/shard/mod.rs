@@ -11,6 +11,7 @@ mod fetch_sessions;
 mod forwarding;
 mod group_defaults;
 mod health;
+mod host;
 mod image;
 mod internal_requests;
 mod jobs;
@@ -67,7 +68,8 @@ use std::sync::Arc;
 use std::task::Poll::{self, Pending, Ready};
 use types::{ErrorCode, Instant, Now, PartitionIndex, Rng, ShardId, TopicPartition};
 
-pub(crate) struct Shard {
+/// The connections and partitions of one thread.
+pub struct Shard {
     pub(crate) context: Context,
     /// The request handlers.
     pub(crate) api: Api,

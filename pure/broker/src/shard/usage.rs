@@ -15,7 +15,8 @@ impl Shard {
         self.set_client_id(request.slot.connection, request.client_id.as_deref().unwrap_or_default());
     }
 
-    pub(crate) fn count_incomplete_request(&mut self, connection: ConnId, start: &[u8], new_bytes: usize) {
+    /// Counts `new_bytes` of a request that is still arriving, so that a slow sender's usage shows. `start` is all that has arrived.
+    pub fn count_incomplete_request(&mut self, connection: ConnId, start: &[u8], new_bytes: usize) {
         if self.connections.client_id(connection).is_none()
             && !self.sasl_sessions.expects_raw_token(connection)
             && let Some(client_id) = client_id_in(start)
@@ -30,7 +31,9 @@ impl Shard {
         self.connections.identify_client(connection, client_id, is_node);
     }
 
-    pub(crate) fn is_from_node(&self, connection: ConnId) -> bool {
+    /// Whether the peer has identified itself as a node of the cluster, and is authorized to be one.
+    #[must_use]
+    pub fn is_from_node(&self, connection: ConnId) -> bool {
         let claims = self.connections.client_id(connection).is_some_and(is_client_id_of_node)
             || self.sasl_sessions.is_at_controllers(connection);
         claims && self.may_act_as_node(connection)

@@ -19,8 +19,7 @@ pub fn read_zookeeper(tree: &Tree) -> Result<Cluster, String> {
 
 /// Imports a cluster's ZooKeeper metadata into a metadata log in the node's first directory, after which it runs
 /// without ZooKeeper. Every node must import the same metadata.
-pub fn begin_from<D: Disk>(disks: &[D], cluster: &Cluster, rng: &mut Rng) -> Result<(), String> {
-    let disks = &DynDisk::all(disks);
+pub fn begin_from(disks: &[DynDisk], cluster: &Cluster, rng: &mut Rng) -> Result<(), String> {
     check_import(disks, cluster, false)?;
     let metadata_dir = identify(disks, rng)?;
     // A metadata log holds passwords in the clear: Kafka would take the ciphertext for the password.
@@ -31,20 +30,14 @@ pub fn begin_from<D: Disk>(disks: &[D], cluster: &Cluster, rng: &mut Rng) -> Res
 
 /// As `begin_from`, for metadata that stays in ZooKeeper. Returns the znodes to create, of which the last commits the
 /// import.
-pub fn begin_in_zookeeper<D: Disk>(
-    disks: &[D],
-    cluster: &Cluster,
-    rng: &mut Rng,
-) -> Result<Vec<(String, Bytes)>, String> {
-    let disks = &DynDisk::all(disks);
+pub fn begin_in_zookeeper(disks: &[DynDisk], cluster: &Cluster, rng: &mut Rng) -> Result<Vec<(String, Bytes)>, String> {
     check_import(disks, cluster, true)?;
     identify(disks, rng)?;
     Ok(zookeeper_log::begin_after(cluster.controller_epoch(), &encoded(cluster).collect::<Vec<_>>()))
 }
 
 /// Fails if this node may not import the cluster, whose metadata `stays` in ZooKeeper or moves to a quorum. Writes nothing.
-pub fn check_import<D: Disk>(disks: &[D], cluster: &Cluster, stays: bool) -> Result<(), String> {
-    let disks = &DynDisk::all(disks);
+pub fn check_import(disks: &[DynDisk], cluster: &Cluster, stays: bool) -> Result<(), String> {
     if !stays && cluster.is_kept && last_user(disks)? != LastUser::Kafka {
         // The znodes in Kafka's layout may be older than Vltava's log beside them.
         let text = "Vltava already stores this cluster's metadata in ZooKeeper: start the cluster, then run \

@@ -99,8 +99,7 @@ impl Found {
 }
 
 /// Inspects all log directories of a node.
-pub fn inspect<D: Disk>(disks: &[D]) -> Result<Found, String> {
-    let disks = &DynDisk::all(disks);
+pub fn inspect(disks: &[DynDisk]) -> Result<Found, String> {
     let Some(metadata_dir) = disks.iter().find(|disk| has_metadata_log(disk)) else {
         return Err(without_metadata(disks));
     };
@@ -109,8 +108,7 @@ pub fn inspect<D: Disk>(disks: &[D]) -> Result<Found, String> {
 }
 
 /// As `inspect`, for a node whose cluster has its metadata elsewhere.
-pub fn inspect_with<D: Disk>(disks: &[D], cluster: &Cluster) -> Result<Found, String> {
-    let disks = &DynDisk::all(disks);
+pub fn inspect_with(disks: &[DynDisk], cluster: &Cluster) -> Result<Found, String> {
     let image = build_image(&cluster.records)?;
     let Some(metadata_dir) = disks.first() else { return Err("log.dirs is empty".to_owned()) };
     let mut found = inspect_image(disks, &read_properties(metadata_dir)?, &image)?;

@@ -41,19 +41,18 @@ pub(crate) fn read_properties(disk: &DynDisk) -> Result<MetaProperties, String> 
 }
 
 /// Whether a node has the metadata of its cluster here.
-pub fn has_metadata<D: Disk>(disks: &[D]) -> bool {
-    let disks = &DynDisk::all(disks);
+pub fn has_metadata(disks: &[DynDisk]) -> bool {
     disks.iter().any(has_metadata_log)
 }
 
 /// Kafka leaves no clean shutdown marker in a dedicated metadata directory.
-pub fn last_user<D: Disk>(disks: &[D]) -> Result<LastUser, String> {
+pub fn last_user(disks: &[DynDisk]) -> Result<LastUser, String> {
     let user = |overview: &Overview| match overview.shutdown {
         Shutdown::Kafka { .. } => Some(LastUser::Kafka),
         Shutdown::Vltava { .. } => Some(LastUser::Vltava),
         Shutdown::Unclean => None,
     };
-    Ok(Overview::read_all(&DynDisk::all(disks))?.iter().find_map(user).unwrap_or(LastUser::Crashed))
+    Ok(Overview::read_all(disks)?.iter().find_map(user).unwrap_or(LastUser::Crashed))
 }
 
 fn read_image(metadata_dir: &DynDisk) -> Result<Image, String> {

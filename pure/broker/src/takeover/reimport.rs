@@ -28,8 +28,7 @@ pub struct Import {
 
 impl Import {
     /// None if the node has no metadata log, or one that did not come from ZooKeeper.
-    pub fn read<D: Disk>(disks: &[D]) -> Result<Option<Import>, String> {
-        let disks = &DynDisk::all(disks);
+    pub fn read(disks: &[DynDisk]) -> Result<Option<Import>, String> {
         let Some(disk) = disks.iter().find(|disk| has_metadata_log(disk)) else { return Ok(None) };
         let image = read_image(disk)?;
         let defaults = image.overrides(&Resource::new(ResourceKind::Broker, ""));
@@ -69,8 +68,7 @@ impl Import {
 /// migration, this raises `meta.properties` to version 1.
 ///
 /// Reads the import only if it is needed and the caller passes none.
-pub fn fence_zookeeper_mode<D: Disk>(disks: &[D], import: Option<Import>) -> Result<(), String> {
-    let disks = &DynDisk::all(disks);
+pub fn fence_zookeeper_mode(disks: &[DynDisk], import: Option<Import>) -> Result<(), String> {
     let plan = |disk| Some((disk, offline::convert(&Overview::read(disk).ok()?, false)));
     let unfenced: Vec<_> = disks.iter().filter_map(plan).filter(|(_, steps)| !steps.is_empty()).collect();
     if unfenced.is_empty() {
@@ -93,8 +91,7 @@ pub fn fence_zookeeper_mode<D: Disk>(disks: &[D], import: Option<Import>) -> Res
 }
 
 /// Renames the metadata log, under a name that Kafka tolerates in a log directory, and returns the new path.
-pub fn set_aside<D: Disk>(disks: &[D], rng: &mut Rng) -> Result<Option<String>, String> {
-    let disks = &DynDisk::all(disks);
+pub fn set_aside(disks: &[DynDisk], rng: &mut Rng) -> Result<Option<String>, String> {
     let Some(disk) = disks.iter().find(|disk| has_metadata_log(disk)) else { return Ok(None) };
     let name = format!("{CLUSTER_METADATA}-0");
     let new_name = replica_dirs::stray_name(&name, rng.next_u64());

@@ -116,8 +116,7 @@ pub fn plan(tree: &Tree, source: &Source) -> Result<Option<Plan>, String> {
 }
 
 /// Fails if ZooKeeper has lost metadata, so that neither Kafka nor an import may use it.
-pub fn refuse_incomplete<D: log::Disk>(tree: &Tree, disks: &[D]) -> Result<(), String> {
-    let disks = &DynDisk::all(disks);
+pub fn refuse_incomplete(tree: &Tree, disks: &[DynDisk]) -> Result<(), String> {
     let mut is_incomplete = !is_kafkas(tree) && LogState::of(tree).gap.is_some();
     let has_kafka_run = last_user(disks)? == LastUser::Kafka;
     for disk in disks.iter().filter(|_| !has_kafka_run) {

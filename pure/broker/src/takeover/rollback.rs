@@ -7,7 +7,7 @@ use crate::membership::zookeeper_mirror;
 use crate::takeover::compatibility::kafka_releases;
 use crate::takeover::inspection::passwords;
 use crate::takeover::{image_of, read_image};
-use log::{Disk, DynDisk};
+use log::DynDisk;
 use metadata::Image;
 use metadata::zookeeper::{self, Tree};
 use serde_json::Value;
@@ -20,8 +20,7 @@ pub(super) fn oldest_kafka(image: &Image) -> &'static str {
 }
 
 /// Prepares a node's log directories for Kafka in ZooKeeper mode.
-pub fn give_back<D: Disk>(disks: &[D]) -> Result<(), String> {
-    let disks = &DynDisk::all(disks);
+pub fn give_back(disks: &[DynDisk]) -> Result<(), String> {
     disks.iter().try_for_each(local_copy::set_aside)?;
     offline::change_all(disks, |overview| offline::convert(overview, true))
 }
@@ -57,10 +56,10 @@ pub fn unmirrored(tree: &Tree) -> Result<Vec<String>, String> {
 
 /// The topics of mirror links that are not promoted. Kafka would accept writes to them and never end their open transactions.
 /// `tree` is needed only if Vltava stores the metadata in ZooKeeper.
-pub fn read_only_mirrors<D: Disk>(disks: &[D], tree: Option<&Tree>) -> Result<Vec<String>, String> {
-    let image = match (tree, DynDisk::all(disks).into_iter().find(has_metadata_log)) {
+pub fn read_only_mirrors(disks: &[DynDisk], tree: Option<&Tree>) -> Result<Vec<String>, String> {
+    let image = match (tree, disks.iter().find(|disk| has_metadata_log(disk))) {
         (Some(tree), _) => image_of(zookeeper_log::read_at_rest(tree).map_err(|error| error.to_string())?)?,
-        (None, Some(disk)) => read_image(&disk)?,
+        (None, Some(disk)) => read_image(disk)?,
         (None, None) => return Ok(Vec::new()),
     };
     let mirrors = image.topics().filter(|topic| image.read_only_mirror(topic.id).is_some());

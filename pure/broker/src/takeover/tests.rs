@@ -2,7 +2,7 @@
 
 use super::import::encoded;
 use super::*;
-use log::{DiskFile, MemoryDisk, Open};
+use log::{DiskFile, DynDisk, MemoryDisk, Open};
 use metadata::FeatureLevelRecord;
 use metadata::zookeeper::{Cluster, Tree};
 use std::collections::BTreeSet;
@@ -42,12 +42,12 @@ fn metadata_that_vltava_stores_in_zookeeper_is_not_imported() {
     disk.write_small(MetaProperties::FILE, b"version=1\nnode.id=4\ncluster.id=a\n", false).expect("the disk has space");
     let mut cluster = Cluster { id: "a".to_owned(), records: Vec::new(), is_kept: true, notes: Vec::new() };
     let disks = [disk];
-    let found = inspect_with(&disks, &cluster).expect("it is of this cluster");
+    let found = inspect_with(&DynDisk::all(&disks), &cluster).expect("it is of this cluster");
     assert!(found.is_kept && found.begun_here == [disks[0].describe(MetaProperties::FILE)], "{found:?}");
-    let refused = begin_from(&disks, &cluster, &mut Rng::new(1));
+    let refused = begin_from(&DynDisk::all(&disks), &cluster, &mut Rng::new(1));
     assert!(refused.is_err_and(|error| error.contains("`vltava cluster move-metadata`")));
     cluster.is_kept = false;
-    assert_eq!(begin_from(&disks, &cluster, &mut Rng::new(1)), Ok(()));
+    assert_eq!(begin_from(&DynDisk::all(&disks), &cluster, &mut Rng::new(1)), Ok(()));
 }
 
 #[test]
@@ -77,7 +77,7 @@ fn rollback_converts_meta_properties_to_version_0() {
     let disks = [disk];
     let wanted = "version=0\ncluster.id=a\nbroker.id=4\ndirectory.id=R3AYIRt4TJ-3Myh-uDwpCQ\n";
     for _ in 0..2 {
-        assert_eq!(give_back(&disks), Ok(()));
+        assert_eq!(give_back(&DynDisk::all(&disks)), Ok(()));
         assert_eq!(disks[0].read_small(MetaProperties::FILE, 1000), Ok(wanted.into()));
     }
 }
@@ -127,7 +127,7 @@ fn catch_up_brings_the_mirrored_znodes_to_the_end_of_the_log() {
 #[test]
 fn inspecting_a_directory_without_metadata_reports_what_is_missing() {
     let disk = MemoryDisk::new(1);
-    assert!(inspect(std::slice::from_ref(&disk)).is_err_and(|error| error.contains("no Kafka or Vltava data found")));
+    assert!(inspect(&[DynDisk::new(&disk)]).is_err_and(|error| error.contains("no Kafka or Vltava data found")));
     disk.write_small("meta.properties", b"version=0\nbroker.id=1\n", false).expect("the disk has space");
-    assert!(inspect(&[disk]).is_err_and(|error| error.contains("if the metadata is in ZooKeeper")));
+    assert!(inspect(&[DynDisk::new(&disk)]).is_err_and(|error| error.contains("if the metadata is in ZooKeeper")));
 }

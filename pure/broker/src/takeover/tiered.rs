@@ -3,7 +3,7 @@
 
 use super::{has_metadata_log, image_of};
 use bytes::Bytes;
-use log::{Disk, DynDisk};
+use log::DynDisk;
 use metadata::Image;
 use metadata::config::Settings;
 use metadata::remote_storage::{self, ENABLE, URL};
@@ -61,8 +61,7 @@ fn check_image(image: &Image, settings: &Settings) -> Result<(), String> {
 }
 
 /// Whether the cluster of these directories has used a bucket.
-pub fn has_used_bucket<D: Disk>(disks: &[D]) -> bool {
-    let disks = &DynDisk::all(disks);
+pub fn has_used_bucket(disks: &[DynDisk]) -> bool {
     let records = disks.iter().filter(|disk| has_metadata_log(disk)).filter_map(|disk| quorum::read_at_rest(disk).ok());
     records.flatten().any(|record| metadata::backup_history::names_writer(&record))
 }

@@ -1,7 +1,7 @@
 //! Log directories: replica placement, moves, disk failures and checkpoints.
 
 use crate::brokers::{Brokers, ROOTS};
-use log::{Disk, DiskFile, ErrorKind, Fault, Open, Operation};
+use log::{Disk, DiskFile, DynDisk, ErrorKind, Fault, Open, Operation};
 use record::{Batches, Builder, Template};
 use std::collections::BTreeMap;
 use types::{ErrorCode, Text, Timestamp};
@@ -536,7 +536,7 @@ fn an_unfinished_move_blocks_a_rollback() {
     assert_eq!(move_to(&mut brokers, 1, "t", &[0], &path(there)), [ErrorCode::NONE]);
     let check = |brokers: &mut Brokers| {
         brokers.stop(1);
-        broker::takeover::inspect(&brokers.disks[0]).unwrap().refuse_unfinished_moves()
+        broker::takeover::inspect(&DynDisk::all(&brokers.disks[0])).unwrap().refuse_unfinished_moves()
     };
     assert!(check(&mut brokers).unwrap_err().contains(&folders(&brokers, there)[0]));
     brokers.restart(1, &[0, 1]);

@@ -1,7 +1,7 @@
 //! Checks on directories that Apache Kafka wrote, before they are changed.
 
 use crate::brokers::Brokers;
-use log::{Disk, MemoryDisk};
+use log::{Disk, DynDisk, MemoryDisk};
 use metadata::{ConfigRecord, Record, TopicRecord, wire_version};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
@@ -21,7 +21,8 @@ pub fn node(values: &[&str]) -> MemoryDisk {
         })
     });
     let records = [topic].into_iter().chain(configs);
-    quorum::begin_with(&disk, records.map(|record| record.encode(wire_version(&record)))).expect("there is space");
+    quorum::begin_with(&DynDisk::new(&disk), records.map(|record| record.encode(wire_version(&record))))
+        .expect("there is space");
     disk
 }
 
@@ -33,7 +34,7 @@ fn tiered_topics_are_refused_before_anything_is_written() {
         catch_unwind(AssertUnwindSafe(|| drop(Brokers::single(disk.clone(), 1, &[])))).expect_err("it must not start");
     assert!(failure.downcast_ref::<String>().is_some_and(|text| text.contains("remote.storage.enable=true: rivers.")));
     assert_eq!(disk.files(), before);
-    assert!(broker::inspect(&[disk]).is_ok_and(|found| found.refuse_tiered().is_err()));
+    assert!(broker::inspect(&[DynDisk::new(&disk)]).is_ok_and(|found| found.refuse_tiered().is_err()));
 }
 
 #[test]

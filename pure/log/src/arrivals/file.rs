@@ -11,7 +11,7 @@
 
 use super::{Arrival, Arrivals, precision_ms};
 use crate::recovery::leftovers::Contents;
-use crate::{Disk, DiskError, DiskFile, Error, ErrorKind, Log, Open, names};
+use crate::{Disk, DiskError, DiskFile, DynDisk, Error, ErrorKind, Log, Open, names};
 use std::collections::BTreeMap;
 use std::fmt::Write;
 use std::sync::Arc;
@@ -33,7 +33,7 @@ pub(crate) struct Unwritten {
 
 impl Unwritten {
     /// Returns the version, once it is durable.
-    pub(crate) fn write<D: Disk>(&self, disk: &D) -> Result<u32, DiskError> {
+    pub(crate) fn write(&self, disk: &DynDisk) -> Result<u32, DiskError> {
         let path = |name: &str| format!("{}/{name}", self.directory);
         let result = disk.write_small(&path(names::ARRIVALS), self.text.as_bytes(), true);
         let marker = path(names::UNWRITTEN_ARRIVALS);
@@ -48,7 +48,7 @@ impl Unwritten {
     }
 }
 
-impl<D: Disk> Log<D> {
+impl Log {
     pub(crate) fn unwritten_arrivals(&self) -> Option<Unwritten> {
         let state = self.arrival_state();
         self.has_unwritten_arrivals().then(|| Unwritten {

@@ -26,7 +26,7 @@ mod steps;
 pub use steps::{Arrival, Arrivals};
 
 use crate::write::append::Incoming;
-use crate::{Config, Disk, Log};
+use crate::{Config, Log};
 use std::ops::Range;
 use types::{Offset, Timestamp};
 
@@ -76,7 +76,7 @@ fn precision_ms(config: &Config) -> i64 {
     share(config.retention_ms).min(local).clamp(PRECISION_MS_MIN, PRECISION_MS_MAX).cast_signed()
 }
 
-impl<D: Disk> Log<D> {
+impl Log {
     #[must_use]
     pub fn arrivals(&self) -> &Arrivals {
         &self.arrival_state().table

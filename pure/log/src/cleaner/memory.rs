@@ -1,7 +1,6 @@
 //! Estimates the memory of a compaction, and fits it into a limit.
 
 use super::{CleanJob, key_map};
-use crate::Disk;
 
 /// A batch of the default maximum size and its rewritten copy, the output buffer, and the state of a codec.
 const BUFFER_BYTES: usize = 4 << 20;
@@ -32,7 +31,7 @@ impl CleanMemory {
     }
 }
 
-impl<D: Disk> CleanJob<D> {
+impl CleanJob {
     /// What it needs to finish in one pass, if every dirty record has another key.
     #[must_use]
     pub fn memory(&self) -> CleanMemory {

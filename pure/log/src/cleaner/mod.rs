@@ -44,7 +44,7 @@ use crate::segment::batches::BatchReader;
 use crate::segment::list::Digest;
 use crate::segment::txn_index::{self, Aborted};
 use crate::segment::{PartitionDir, Segment, log_path, order};
-use crate::{Config, Disk, DiskFile, Error, Identity, Open, names};
+use crate::{Config, Disk, DiskFile, DynDisk, DynFile, Error, Identity, Open, names};
 use key_map::KeyMap;
 use record::{Cleaning, Header};
 use std::collections::{BTreeMap, BTreeSet};
@@ -70,8 +70,8 @@ pub(crate) struct Source {
 }
 
 /// Compacts one log.
-pub struct CleanJob<D: Disk> {
-    pub(crate) disk: D,
+pub struct CleanJob {
+    pub(crate) disk: DynDisk,
     pub(crate) identity: Identity,
     pub(crate) config: Arc<Config>,
     pub(crate) now: Timestamp,
@@ -108,7 +108,7 @@ pub struct Cleaned {
 pub(crate) struct Group {
     pub sources: Vec<Offset>,
     /// Its file is not open.
-    pub segment: Segment<()>,
+    pub segment: Segment,
 }
 
 /// The latest offset of each key from `first_dirty` up to `end`.
@@ -182,7 +182,7 @@ impl Transactions {
     }
 }
 
-impl<D: Disk> CleanJob<D> {
+impl CleanJob {
     /// Deletes the output of a failed compaction. Files that cannot be deleted are removed at the next startup.
     fn remove_output(&self) {
         for source in &self.sources {
@@ -192,7 +192,7 @@ impl<D: Disk> CleanJob<D> {
         }
     }
 
-    fn partition_dir(&self) -> PartitionDir<'_, D> {
+    fn partition_dir(&self) -> PartitionDir<'_> {
         PartitionDir { disk: &self.disk, path: &self.identity.folder }
     }
 
@@ -211,7 +211,7 @@ impl<D: Disk> CleanJob<D> {
         Ok(transactions)
     }
 
-    fn open(&self, base: Offset) -> Result<D::File, Error> {
+    fn open(&self, base: Offset) -> Result<DynFile, Error> {
         self.partition_dir().open(base, names::LOG, Open::Read)
     }
 
@@ -273,7 +273,7 @@ impl<D: Disk> CleanJob<D> {
     /// a wrong one would make the newest record of a key look superseded.
     fn next<'r>(
         &self,
-        reader: &'r mut BatchReader<'_, D::File>,
+        reader: &'r mut BatchReader<'_>,
         source: &Source,
         (left, digest): (&mut Range<Offset>, &mut Digest),
     ) -> Result<Option<(Header, &'r [u8])>, Error> {
@@ -293,7 +293,7 @@ impl<D: Disk> CleanJob<D> {
         batch: &[u8],
         map: &Map,
         transactions: &mut Transactions,
-        output: &mut Output<D>,
+        output: &mut Output,
     ) -> Result<Option<Header>, Error> {
         let control = header.attributes.is_control();
         let awaits_upload = self.tombstones_from.is_some_and(|from| header.last_offset() >= from);
@@ -363,22 +363,22 @@ fn cleanable_bytes(batch: &[u8]) -> Option<usize> {
 }
 
 /// The `.cleaned` files of one new segment.
-struct Output<D: Disk> {
+struct Output {
     sources: Vec<Source>,
     /// What the sources so far count towards `segment.bytes` and `segment.index.bytes`.
     counted_bytes: (u64, u64),
     /// The last batch, if it was dropped.
     dropped: Option<Header>,
-    segment: Segment<()>,
-    file: D::File,
+    segment: Segment,
+    file: DynFile,
     buffer: Vec<u8>,
     written: u64,
     has_records: bool,
     aborted: Vec<Aborted>,
 }
 
-impl<D: Disk> Output<D> {
-    fn create(job: &CleanJob<D>, base: Offset) -> Result<Output<D>, Error> {
+impl Output {
+    fn create(job: &CleanJob, base: Offset) -> Result<Output, Error> {
         let file = job.disk.open(&Self::path(job, base, names::LOG), Open::Create)?;
         file.truncate(0)?;
         Ok(Output {
@@ -395,7 +395,7 @@ impl<D: Disk> Output<D> {
     }
 
     /// Whether one more source, which ends at `end`, fits `segment.bytes` and an index.
-    fn fits(&self, job: &CleanJob<D>, source: &Source, end: Offset) -> bool {
+    fn fits(&self, job: &CleanJob, source: &Source, end: Offset) -> bool {
         let (bytes, index_bytes) = self.counted_bytes_with(source);
         let is_within_config =
             bytes <= u64::from(job.config.segment_bytes) && index_bytes <= u64::from(job.config.segment_index_bytes);
@@ -419,16 +419,16 @@ impl<D: Disk> Output<D> {
     }
 
     /// The empty batches of idempotent producers must not keep a full segment out.
-    fn is_nearly_empty(&self, job: &CleanJob<D>) -> bool {
+    fn is_nearly_empty(&self, job: &CleanJob) -> bool {
         !self.has_records && self.segment.bytes <= job.config.segment_bytes / 2
     }
 
-    fn path(job: &CleanJob<D>, base: Offset, suffix: &str) -> String {
+    fn path(job: &CleanJob, base: Offset, suffix: &str) -> String {
         format!("{}{}", names::path(&job.identity.folder, base, suffix), names::CLEANED)
     }
 
     /// Appends a batch; `source` is its header before cleaning.
-    fn append(&mut self, job: &CleanJob<D>, batch: &[u8], source: &Header) -> Result<(), Error> {
+    fn append(&mut self, job: &CleanJob, batch: &[u8], source: &Header) -> Result<(), Error> {
         let header = Header::parse(batch).map_err(|why| job.corrupt(source, why))?;
         self.segment.note(&header, job.config.index_interval_bytes, job.now);
         self.has_records |= header.record_count > 0;
@@ -453,7 +453,7 @@ impl<D: Disk> Output<D> {
         Ok(())
     }
 
-    fn write_indexes(&mut self, job: &CleanJob<D>) -> Result<(), Error> {
+    fn write_indexes(&mut self, job: &CleanJob) -> Result<(), Error> {
         self.write_part(job, names::INDEX, self.segment.offsets.unwritten())?;
         self.segment.offsets.set_written();
         self.write_part(job, names::TIMEINDEX, self.segment.times.unwritten())?;
@@ -462,7 +462,7 @@ impl<D: Disk> Output<D> {
     }
 
     /// Syncs all files and reads the records back, because the segments that they replace will be deleted.
-    fn finish(mut self, job: &CleanJob<D>) -> Result<Group, Error> {
+    fn finish(mut self, job: &CleanJob) -> Result<Group, Error> {
         // The last batch is retained to preserve the segment's last offset.
         if let Some(header) = self.dropped.take() {
             self.append(job, &record::empty_batch(&header), &header)?;
@@ -494,7 +494,7 @@ impl<D: Disk> Output<D> {
     }
 
     /// Makes an index end with these bytes, and syncs it.
-    fn write_part(&self, job: &CleanJob<D>, suffix: &str, (position, bytes): (u64, Vec<u8>)) -> Result<(), Error> {
+    fn write_part(&self, job: &CleanJob, suffix: &str, (position, bytes): (u64, Vec<u8>)) -> Result<(), Error> {
         let path = Self::path(job, self.segment.base, suffix);
         let file = job.disk.open(&path, Open::Create)?;
         file.truncate(position)?;

@@ -3,7 +3,7 @@
 use super::{CleanJob, CleanMemory, Cleaned, Group, KeyMap, Map, Output, Source, Transactions};
 use crate::segment::batches::BatchReader;
 use crate::segment::list::Digest;
-use crate::{Disk, Error};
+use crate::{Disk, DynDisk, Error};
 use record::Header;
 use std::ops::{ControlFlow, Range};
 use types::Offset;
@@ -12,24 +12,24 @@ use types::Offset;
 const READ_BYTES: u64 = 256 << 10;
 
 /// A compaction between two steps.
-pub struct Compaction<D: Disk> {
-    pub(crate) job: CleanJob<D>,
+pub struct Compaction {
+    pub(crate) job: CleanJob,
     /// `None` before the first step.
-    pass: Option<Pass<D>>,
+    pass: Option<Pass>,
     map_bytes: usize,
     pub(crate) is_cancelled: bool,
 }
 
 /// The state after a step.
-pub enum CleanProgress<D: Disk> {
-    Suspended(Box<Compaction<D>>),
+pub enum CleanProgress {
+    Suspended(Box<Compaction>),
     /// For `JobDone::Cleaned`.
     Finished(Result<Cleaned, Error>),
 }
 
-enum Pass<D: Disk> {
+enum Pass {
     Mapping(Box<Mapping>),
-    Rewriting(Box<Rewriting<D>>),
+    Rewriting(Box<Rewriting>),
 }
 
 struct Mapping {
@@ -38,11 +38,11 @@ struct Mapping {
     transactions: Transactions,
 }
 
-struct Rewriting<D: Disk> {
+struct Rewriting {
     cursor: Cursor,
     map: Map,
     transactions: Transactions,
-    output: Option<Output<D>>,
+    output: Option<Output>,
     groups: Vec<Group>,
 }
 
@@ -75,29 +75,29 @@ impl Cursor {
     }
 }
 
-impl<D: Disk> Compaction<D> {
+impl Compaction {
     /// Its key map may take `Config::cleaner_dedupe_buffer_bytes`.
     #[must_use]
-    pub fn new(job: CleanJob<D>) -> Box<Compaction<D>> {
+    pub fn new(job: CleanJob) -> Box<Compaction> {
         let (wanted, bytes_max) = (job.memory(), job.config.cleaner_dedupe_buffer_bytes);
         let map_bytes = wanted.map_bytes.min(usize::try_from(bytes_max).unwrap_or(usize::MAX));
         Compaction::with_memory(job, CleanMemory { map_bytes })
     }
 
     #[must_use]
-    pub fn with_memory(job: CleanJob<D>, memory: CleanMemory) -> Box<Compaction<D>> {
+    pub fn with_memory(job: CleanJob, memory: CleanMemory) -> Box<Compaction> {
         Box::new(Compaction { job, pass: None, map_bytes: memory.map_bytes, is_cancelled: false })
     }
 
     /// The log directory that it accesses.
     #[must_use]
-    pub fn disk(&self) -> &D {
+    pub fn disk(&self) -> &DynDisk {
         &self.job.disk
     }
 
     /// Continues up to the batch with which it has read and written `bytes_max`. Also returns those bytes.
     #[must_use]
-    pub fn step(mut self: Box<Self>, bytes_max: u64) -> (CleanProgress<D>, u64) {
+    pub fn step(mut self: Box<Self>, bytes_max: u64) -> (CleanProgress, u64) {
         let mut io = Io { bytes: 0, bytes_max: bytes_max.max(1) };
         let result = if self.is_cancelled { Ok(Some(Cleaned::default())) } else { self.advance(&mut io) };
         if self.is_cancelled || result.is_err() {
@@ -129,7 +129,7 @@ impl<D: Disk> Compaction<D> {
     }
 }
 
-impl<D: Disk> CleanJob<D> {
+impl CleanJob {
     pub(crate) fn run(self) -> Result<Cleaned, Error> {
         match Compaction::new(self).step(u64::MAX).0 {
             CleanProgress::Finished(result) => result,
@@ -168,13 +168,13 @@ impl<D: Disk> CleanJob<D> {
         Ok(End::Pass)
     }
 
-    fn start_rewriting(&self, map: Map) -> Result<Box<Rewriting<D>>, Error> {
+    fn start_rewriting(&self, map: Map) -> Result<Box<Rewriting>, Error> {
         let transactions = self.transactions(Offset::ZERO)?;
         Ok(Box::new(Rewriting { cursor: Cursor::at(0), map, transactions, output: None, groups: Vec::new() }))
     }
 
     /// Cleans the mapped sources, as many into one segment as fit.
-    fn rewrite(&self, rewriting: &mut Rewriting<D>, io: &mut Io) -> Result<End, Error> {
+    fn rewrite(&self, rewriting: &mut Rewriting, io: &mut Io) -> Result<End, Error> {
         let Rewriting { cursor, map, transactions, output, groups } = rewriting;
         let sources = &self.sources[..self.sources.partition_point(|source| source.base < map.end)];
         while let Some(source) = sources.get(cursor.source) {
@@ -204,7 +204,7 @@ impl<D: Disk> CleanJob<D> {
         Ok(End::Pass)
     }
 
-    fn finish(&self, mut rewriting: Rewriting<D>, io: &mut Io) -> Result<Cleaned, Error> {
+    fn finish(&self, mut rewriting: Rewriting, io: &mut Io) -> Result<Cleaned, Error> {
         if let Some(output) = rewriting.output {
             io.bytes += u64::from(output.segment.bytes);
             rewriting.groups.push(output.finish(self)?);

@@ -10,7 +10,7 @@ use types::{Instant, LeaderEpoch, Now, Offset, Timestamp};
 /// The segment files that compaction rewrites.
 const CLEANED_SUFFIXES: [&str; 4] = [names::INDEX, names::TIMEINDEX, names::TXNINDEX, names::LOG];
 
-impl<D: Disk> Log<D> {
+impl Log {
     /// While paused, no compaction starts, and the result of a running one is discarded.
     pub fn set_cleaning_paused(&mut self, is_paused: bool) {
         self.cleaning.is_paused = is_paused;
@@ -41,7 +41,7 @@ impl<D: Disk> Log<D> {
     }
 
     /// Replaces a `Job::Clean` that the caller has dropped instead of running it. `None` if no compaction is due any more.
-    pub fn restart_cleaning(&mut self, now: Now) -> Option<CleanJob<D>> {
+    pub fn restart_cleaning(&mut self, now: Now) -> Option<CleanJob> {
         self.cleaning.running()?;
         self.cleaning.finish(now.at);
         self.start_cleaning(now)
@@ -49,7 +49,7 @@ impl<D: Disk> Log<D> {
 
     /// Call it before each step. A compaction whose result would be discarded then only removes its output. `None` if this log
     /// awaits no compaction, because it was opened again meanwhile.
-    pub fn resume_cleaning(&self, mut compaction: Box<Compaction<D>>) -> Option<Box<Compaction<D>>> {
+    pub fn resume_cleaning(&self, mut compaction: Box<Compaction>) -> Option<Box<Compaction>> {
         let is_truncated = self.cleaning.running()? != self.durability.generation();
         let has_sources = compaction.job.sources.first().is_none_or(|first| first.base == self.segments[0].base);
         let is_enabled = self.config.cleanup.compact && !self.cleaning.is_paused;
@@ -58,7 +58,7 @@ impl<D: Disk> Log<D> {
     }
 
     /// Starts a compaction if one is due and none is running.
-    pub(crate) fn start_cleaning(&mut self, now: Now) -> Option<CleanJob<D>> {
+    pub(crate) fn start_cleaning(&mut self, now: Now) -> Option<CleanJob> {
         if now.at < self.earliest_cleaning()? {
             return None;
         }
@@ -184,7 +184,7 @@ impl<D: Disk> Log<D> {
         &mut self,
         now: Now,
         result: Result<Cleaned, Error>,
-        jobs: &mut Vec<Job<D>>,
+        jobs: &mut Vec<Job>,
     ) -> Result<(), Error> {
         let generation = self.cleaning.finish(now.at);
         let cleaned = match result {
@@ -234,7 +234,7 @@ impl<D: Disk> Log<D> {
         Ok(())
     }
 
-    fn remove_cleaned(&self, base: Offset) -> RemoveJob<D> {
+    fn remove_cleaned(&self, base: Offset) -> RemoveJob {
         let path = |suffix: &&str| format!("{}{}", names::path(&self.identity.folder, base, suffix), names::CLEANED);
         RemoveJob::files(self.disk.clone(), &self.identity.folder, CLEANED_SUFFIXES.iter().map(path).collect())
     }

@@ -33,7 +33,7 @@ mod truncate;
 pub use journal::Discard;
 pub use resume::Resume;
 
-use crate::{Disk, Error, Log};
+use crate::{Error, Log};
 use journal::Journal;
 use quarantine::Quarantine;
 use std::fmt;
@@ -167,7 +167,7 @@ impl Gate {
     }
 }
 
-impl<D: Disk> Log<D> {
+impl Log {
     /// Removes records. Fails with [`Error::Refused`], and changes nothing, if `reason` does not permit it.
     pub fn discard(&mut self, now: Now, span: Span, reason: Reason) -> Result<(), Error> {
         let span = match span {

@@ -16,7 +16,7 @@
 use super::Permit;
 use crate::disk::if_exists;
 use crate::recovery::tail;
-use crate::{Disk, DiskFile, Error, ErrorKind, Log, Open, names};
+use crate::{Disk, DiskFile, DynFile, Error, ErrorKind, Log, Open, names};
 use std::ops::Range;
 use types::{Instant, Offset};
 
@@ -48,7 +48,7 @@ impl Quarantine {
     }
 }
 
-impl<D: Disk> Log<D> {
+impl Log {
     /// Takes a segment out of the log, durably. Returns the full path of its quarantined file, if it got one.
     pub(crate) fn remove_segment(&mut self, base: Offset, permit: &Permit) -> Result<Option<String>, Error> {
         let path = names::path(&self.identity.folder, base, names::LOG);
@@ -83,7 +83,7 @@ impl<D: Disk> Log<D> {
     /// operator. A full disk does not prevent the truncation.
     pub(crate) fn quarantine_tail(
         &mut self,
-        file: &D::File,
+        file: &DynFile,
         positions: Range<u32>,
         from: Offset,
         permit: &Permit,

@@ -1,6 +1,6 @@
 //! Restarts a log behind records that are in remote storage, without downloading them.
 
-use super::{Permit, Reason, Span};
+use super::{Reason, Span};
 use crate::epochs::Epochs;
 use crate::producers::producer_snapshot;
 use crate::segment::Segment;
@@ -19,7 +19,7 @@ pub struct Resume<'a> {
     pub epochs: &'a [(LeaderEpoch, Offset)],
 }
 
-impl<D: Disk> Log<D> {
+impl Log {
     /// Discards all local records. A failure or crash leaves an empty log at `start`, never one that starts at `end`.
     pub fn discard_and_resume(&mut self, now: Now, resume: &Resume<'_>, reason: Reason) -> Result<(), Error> {
         let permit = self.authorize(now, Span::All { restart_at: resume.end.max(resume.start) }, reason)?;

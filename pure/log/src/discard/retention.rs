@@ -8,14 +8,14 @@ use crate::{Disk, Error, Job, Log, Open, Reason, RemoveJob, Span, names};
 use types::{Instant, Now, Offset, Timestamp};
 
 /// The time from which the age of the segment at an index counts.
-type AgedFrom<D> = fn(&Log<D>, usize) -> Timestamp;
+type AgedFrom = fn(&Log, usize) -> Timestamp;
 
 /// Local retention loses no record, so a timestamp in the future must not hold it back.
-fn local_time<D: Disk>(log: &Log<D>, at: usize) -> Timestamp {
+fn local_time(log: &Log, at: usize) -> Timestamp {
     log.retained_since(at).min(log.segments[at].changed)
 }
 
-impl<D: Disk> Log<D> {
+impl Log {
     /// Deletes the oldest segments that are no longer retained, up to `segments_left`. The log start offset passes all that have
     /// expired at once.
     pub(crate) fn retain(&mut self, now: Now, segments_left: &mut usize) -> Result<(), Error> {
@@ -140,7 +140,7 @@ impl<D: Disk> Log<D> {
         let now = Now { wall: self.config.expiry_time(now.wall), ..now };
         let first_used = self.segments.iter().position(|segment| segment.bytes > 0);
         let candidates = first_used.map_or(self.segments.len() - 1, |at| at + 1);
-        let deadline = |ms: Option<u64>, time: AgedFrom<D>| {
+        let deadline = |ms: Option<u64>, time: AgedFrom| {
             (0..candidates).filter_map(|at| older_than(now, time(self, at), ms?)).min()
         };
         [deadline(self.total_retention_ms(), Log::retained_since), deadline(self.local_retention().0, local_time)]
@@ -169,7 +169,7 @@ impl<D: Disk> Log<D> {
     fn past_local_retention(&self, now: Timestamp) -> usize {
         match self.local_retention() {
             (None, None) => 0,
-            (ms, bytes) => self.past_limits(now, ms.map(|ms| (ms, self.end, local_time as AgedFrom<D>)), bytes),
+            (ms, bytes) => self.past_limits(now, ms.map(|ms| (ms, self.end, local_time as AgedFrom)), bytes),
         }
     }
 
@@ -225,7 +225,7 @@ impl<D: Disk> Log<D> {
         let expires_below = if self.gate.peers.has_other_leader { self.start } else { self.end };
         self.past_limits(
             now.wall,
-            self.total_retention_ms().map(|ms| (ms, expires_below, Log::retained_since as AgedFrom<D>)),
+            self.total_retention_ms().map(|ms| (ms, expires_below, Log::retained_since as AgedFrom)),
             self.config.retention_bytes.filter(|_| self.config.cleanup.delete),
         )
     }
@@ -234,7 +234,7 @@ impl<D: Disk> Log<D> {
     fn past_limits(
         &self,
         now: Timestamp,
-        retention_ms: Option<(u64, Offset, AgedFrom<D>)>,
+        retention_ms: Option<(u64, Offset, AgedFrom)>,
         retention_bytes: Option<u64>,
     ) -> usize {
         let now = self.config.expiry_time(now);
@@ -246,7 +246,7 @@ impl<D: Disk> Log<D> {
             if (active && segment.bytes == 0) || end > self.high_watermark {
                 break;
             }
-            let age = |time: AgedFrom<D>| u64::try_from(now.0.saturating_sub(time(self, at).0)).unwrap_or(0);
+            let age = |time: AgedFrom| u64::try_from(now.0.saturating_sub(time(self, at).0)).unwrap_or(0);
             let expired = retention_ms.is_some_and(|(ms, below, time)| age(time) > ms && end <= below);
             excess = excess.and_then(|excess| excess.checked_sub(u64::from(segment.bytes)));
             let below_start = !active && end <= self.start;
@@ -294,7 +294,7 @@ impl<D: Disk> Log<D> {
     }
 
     /// Creates the removal jobs for files whose delay has passed.
-    pub(crate) fn remove_due_files(&mut self, now: Now, jobs: &mut Vec<Job<D>>) {
+    pub(crate) fn remove_due_files(&mut self, now: Now, jobs: &mut Vec<Job>) {
         let obsolete = self.deletions.take_obsolete();
         if !obsolete.is_empty() {
             jobs.push(Job::Remove(RemoveJob::obsolete(self.disk.clone(), obsolete)));

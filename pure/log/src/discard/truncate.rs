@@ -12,7 +12,7 @@ use types::{Now, Offset};
 /// The most that a truncation of uncommitted records copies into quarantine, because it runs on the shard's thread.
 const COPIED_BYTES_MAX: u32 = 16 << 20;
 
-impl<D: Disk> Log<D> {
+impl Log {
     /// Removes every batch that reaches `end` or beyond. The log ends at `end` or, where a batch spans it, before.
     pub(super) fn truncate(&mut self, now: Now, end: Offset, permit: &Permit) -> Result<(), Error> {
         if end >= self.end {

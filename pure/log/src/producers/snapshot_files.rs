@@ -12,7 +12,7 @@ use crate::disk::if_exists;
 use crate::producers::{Producers, producer_snapshot};
 use crate::segment::PartitionDir;
 use crate::state::Frozen;
-use crate::{Disk, DiskError, DiskFile, Error, ErrorKind, Log, Open, names};
+use crate::{Disk, DiskError, DiskFile, DynDisk, Error, ErrorKind, Log, Open, names};
 use std::sync::Arc;
 use types::Offset;
 
@@ -33,7 +33,7 @@ pub(crate) struct Staged {
 
 impl Staged {
     /// Blocks on the disk.
-    pub(crate) fn write<D: Disk>(disk: &D, directory: &str, frozen: Arc<Frozen>, is_durable: bool) -> Staged {
+    pub(crate) fn write(disk: &DynDisk, directory: &str, frozen: Arc<Frozen>, is_durable: bool) -> Staged {
         let checksum = producer_snapshot::checksum(&frozen.producers);
         // With the checksum in the name, two jobs that write the same file also write the same bytes.
         let name = format!("{:020}.{}.{checksum:08x}.tmp", frozen.offset.0, names::SNAPSHOT);
@@ -55,7 +55,7 @@ impl Staged {
 }
 
 /// The snapshot at `offset`. `None` if it is missing or invalid.
-pub(crate) fn read(disk: &impl Disk, directory: &str, offset: Offset) -> Result<Option<Producers>, Error> {
+pub(crate) fn read(disk: &DynDisk, directory: &str, offset: Offset) -> Result<Option<Producers>, Error> {
     let path = names::path(directory, offset, names::SNAPSHOT);
     Ok(if_exists(disk.read_small(&path, producer_snapshot::BYTES_MAX))?.and_then(producer_snapshot::decode))
 }
@@ -63,8 +63,8 @@ pub(crate) fn read(disk: &impl Disk, directory: &str, offset: Offset) -> Result<
 /// Replaces the lost snapshot of a log's first segment, without which a replay would forget the producers of the deleted
 /// segments. It derives them from the oldest later one among `snapshots` that is valid, or else from the `current` state.
 /// That is empty outside a truncation, so without any valid snapshot those producers are forgotten (F9).
-pub(crate) fn derive_first<D: Disk>(
-    dir: PartitionDir<'_, D>,
+pub(crate) fn derive_first(
+    dir: PartitionDir<'_>,
     first: Offset,
     snapshots: &[Offset],
     current: &Producers,
@@ -83,13 +83,13 @@ pub(crate) fn derive_first<D: Disk>(
 }
 
 /// Writes the snapshot at `offset` durably. On a full disk, it only removes the old one.
-pub(crate) fn replace<D: Disk>(dir: PartitionDir<'_, D>, offset: Offset, producers: &Producers) -> Result<(), Error> {
+pub(crate) fn replace(dir: PartitionDir<'_>, offset: Offset, producers: &Producers) -> Result<(), Error> {
     let path = names::path(dir.path, offset, names::SNAPSHOT);
     let written = dir.disk.write_small(&path, &producer_snapshot::encode(producers), true);
     Ok(written.or_else(|error| if error.kind == ErrorKind::Full { dir.disk.remove(&path) } else { Err(error) })?)
 }
 
-impl<D: Disk> Log<D> {
+impl Log {
     /// Takes a snapshot at the log end offset, so that recovery replays only later batches.
     pub(crate) fn take_snapshot(&mut self) -> Result<(), Error> {
         if producer_snapshot::size_bytes(&self.producers) <= INLINE_BYTES_MAX {

@@ -6,7 +6,7 @@ pub(crate) mod unread;
 use crate::segment::batches::BatchReader;
 use crate::segment::scan::{Found, Stop};
 use crate::segment::{PartitionDir, first_batch, log_path, order};
-use crate::{Disk, DiskFile, Error, Log};
+use crate::{DiskFile, DynFile, Error, Log};
 use record::{Header, Invalid};
 use std::ops::ControlFlow;
 use timestamps::read_batch;
@@ -26,8 +26,8 @@ pub struct Range {
 
 /// Consecutive batches in a file.
 #[derive(Clone, Debug)]
-pub struct FileRange<F = crate::DynFile> {
-    pub file: F,
+pub struct FileRange {
+    pub file: DynFile,
     pub position: u64,
     pub length: u32,
     /// The length of the first batch. A shorter response is useless to the reader.
@@ -43,9 +43,9 @@ pub struct FileRange<F = crate::DynFile> {
 /// This many of the active segment's newest bytes are assumed to be in the page cache, without checking.
 const SURELY_CACHED_BYTES: u32 = 4 << 20;
 
-impl<D: Disk> Log<D> {
+impl Log {
     /// The batches of one segment within `range`; `None` if there are none yet.
-    pub fn read(&mut self, range: &Range) -> Result<Option<FileRange<D::File>>, Error> {
+    pub fn read(&mut self, range: &Range) -> Result<Option<FileRange>, Error> {
         if range.from < self.start || range.from > self.end {
             return Err(Error::OutOfRange { asked: range.from, start: self.start, end: self.end });
         }
@@ -93,7 +93,7 @@ impl<D: Disk> Log<D> {
     pub fn visit_headers(
         &self,
         from: Offset,
-        piece: &FileRange<D::File>,
+        piece: &FileRange,
         visit: &mut dyn FnMut(u64, &Header) -> ControlFlow<()>,
     ) -> Result<(), Error> {
         let start = u32::try_from(piece.position).expect("a segment is below 4 GiB");
@@ -105,13 +105,13 @@ impl<D: Disk> Log<D> {
                 Ok(_) => return Ok(()),
                 // The size limit of the read may cut off any batch but the first.
                 Err(Stop::Bad { position, why: Invalid::Truncated { .. } }) if position > start => return Ok(()),
-                Err(stop) => return Err(stop.into_error(|| self.describe_segment(from))),
+                Err(stop) => return Err(stop.into_error(|| self.segment_path(from))),
             }
         }
     }
 
     /// Verifies the base offset of the first batch of `piece`, the result of a read at offset `from`.
-    pub fn check_base_offset(&mut self, from: Offset, piece: &FileRange<D::File>) -> Result<(), Error> {
+    pub fn check_base_offset(&mut self, from: Offset, piece: &FileRange) -> Result<(), Error> {
         self.check_length(from)?;
         let mut bytes = [0; 8];
         piece.file.read_at(piece.position, &mut bytes)?;
@@ -134,16 +134,12 @@ impl<D: Disk> Log<D> {
     }
 
     /// The offset after the last whole batch of `piece`, the result of a read at offset `from`.
-    pub(crate) fn offset_after(&mut self, from: Offset, piece: &FileRange<D::File>) -> Result<Offset, Error> {
+    pub(crate) fn offset_after(&mut self, from: Offset, piece: &FileRange) -> Result<Offset, Error> {
         self.boundary_after(from, piece).map(|(last_end, next_base)| last_end.max(next_base))
     }
 
     /// Where the last whole batch of `piece` ends, and where the next one begins. If they overlap, either may be damaged.
-    pub(crate) fn boundary_after(
-        &mut self,
-        from: Offset,
-        piece: &FileRange<D::File>,
-    ) -> Result<(Offset, Offset), Error> {
+    pub(crate) fn boundary_after(&mut self, from: Offset, piece: &FileRange) -> Result<(Offset, Offset), Error> {
         let Some((at, position, _)) = self.locate(from)? else { return Ok((from, from)) };
         let (segment, end) = (&self.segments[at], position + piece.length);
         if let Some(range) = segment.damaged().iter().find(|range| range.bytes.start == end) {
@@ -211,7 +207,7 @@ impl<D: Disk> Log<D> {
 
     /// Verifies the batches on both sides of each epoch change in `piece`, the result of a read at offset `from`. A reader that
     /// copies the log cannot tell that one of them has taken on the epoch of the other.
-    pub fn check_epoch_changes(&mut self, from: Offset, piece: &FileRange<D::File>) -> Result<(), Error> {
+    pub fn check_epoch_changes(&mut self, from: Offset, piece: &FileRange) -> Result<(), Error> {
         if self.is_remote(from) || self.epochs.entries().last().is_none_or(|(_, start)| *start <= from) {
             return Ok(());
         }

@@ -3,7 +3,7 @@
 use crate::segment::batches::BatchReader;
 use crate::segment::scan::Found;
 use crate::segment::{PartitionDir, log_path};
-use crate::{Disk, DiskFile, Error, Log};
+use crate::{DiskFile, DynFile, Error, Log};
 use record::Header;
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
@@ -17,7 +17,7 @@ pub struct Dated {
     pub leader_epoch: LeaderEpoch,
 }
 
-impl<D: Disk> Log<D> {
+impl Log {
     /// The first local record whose timestamp is `timestamp` or later.
     pub fn offset_for_timestamp(&mut self, timestamp: Timestamp) -> Result<Option<Dated>, Error> {
         for at in self.segment_of(self.start)..self.segments.len() {
@@ -123,7 +123,7 @@ impl<D: Disk> Log<D> {
 }
 
 /// All bytes of the batch at `position`.
-pub(crate) fn read_batch<F: DiskFile>(file: &F, position: u32, header: &Header) -> Result<Vec<u8>, Error> {
+pub(crate) fn read_batch(file: &DynFile, position: u32, header: &Header) -> Result<Vec<u8>, Error> {
     let mut bytes = vec![0; header.size_bytes()];
     let read = file.read_at(u64::from(position), &mut bytes)?;
     bytes.truncate(read);

@@ -95,7 +95,7 @@ fn read(file: &mut (impl Read + Seek), position: u64, length: usize) -> Option<V
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{Config, Disk, Identity, Log, MemoryDisk, Origin};
+    use crate::{Config, Disk, DynDisk, Identity, Log, MemoryDisk, Origin};
     use record::{Builder, EndTransaction, Rules, Template};
     use std::io::Cursor;
     use std::sync::Arc;
@@ -105,7 +105,7 @@ mod tests {
     fn stored() -> MemoryDisk {
         let (disk, identity) = (MemoryDisk::new(1), Identity { folder: "t-0".into(), topic: Uuid([1; 16]) });
         let config = Config { segment_bytes: 2000, index_interval_bytes: 300, ..Config::default() };
-        let mut log = Log::create(disk.clone(), identity, Arc::new(config), Now::default());
+        let mut log = Log::create(DynDisk::new(&disk), identity, Arc::new(config), Now::default());
         let data = (0..100).map(|batch| {
             let mut builder = Builder::new(Template::default());
             (0..3).for_each(|record| builder.append(Timestamp(1000 + 3 * batch + record), None, Some(b"v"), &[]));

@@ -52,8 +52,8 @@ enum Surplus {
 
 impl Audit {
     /// Changes no file. `damaged` is set for a log that is to open despite damage, and names the segments that have failed so far.
-    pub(crate) fn new<D: Disk>(
-        recovery: &Recovery<D>,
+    pub(crate) fn new(
+        recovery: &Recovery,
         (evidence, list): (Evidence, &SegmentList),
         contents: &Contents,
         damaged: Option<&BTreeSet<Offset>>,
@@ -100,7 +100,7 @@ impl Audit {
         Ok(audit)
     }
 
-    fn holds<D: Disk>(&self, fact: Fact, recovery: &Recovery<D>, (base, is_damaged): (Offset, bool)) -> bool {
+    fn holds(&self, fact: Fact, recovery: &Recovery, (base, is_damaged): (Offset, bool)) -> bool {
         let (listed, size) = (self.list.get(base), self.size(base).unwrap_or(0));
         let (active, end) = self.summary().map(|summary| (summary.active, summary.end)).unwrap_or_default();
         let has_size = listed.is_some_and(|listed| self.has_size(listed));
@@ -238,11 +238,7 @@ impl Audit {
     }
 
     /// The listed digest of each segment that still has one. `epochs` show a truncation, whose new records have another epoch.
-    pub(crate) fn digests<D: Disk>(
-        &self,
-        recovery: &Recovery<D>,
-        epochs: &Epochs,
-    ) -> impl Fn(Offset) -> Digest + use<'_, D> {
+    pub(crate) fn digests(&self, recovery: &Recovery, epochs: &Epochs) -> impl Fn(Offset) -> Digest + use<'_> {
         let is_compacted = self.is_compacted || recovery.cleaned_to > recovery.start_offset;
         let has_same_history = !is_compacted && self.summary().is_some_and(|summary| summary.confirms(epochs));
         let has_at_most_grown = |listed: &Listed| {
@@ -301,7 +297,7 @@ fn exact_summary(evidence: Evidence) -> Option<Summary> {
 }
 
 /// The offset that the log must reach, or 0.
-pub(crate) fn required_end<D: Disk>(recovery: &Recovery<D>, evidence: Evidence) -> Offset {
+pub(crate) fn required_end(recovery: &Recovery, evidence: Evidence) -> Offset {
     // Kafka's checkpoint may be that of an earlier topic with this name.
     let synced = (evidence.is_only_replica && !evidence.is_takeover).then_some(recovery.recovery_point);
     let end = exact_summary(evidence).map(|summary| summary.end).or(synced.max(evidence.committed_offset));
@@ -309,7 +305,7 @@ pub(crate) fn required_end<D: Disk>(recovery: &Recovery<D>, evidence: Evidence) 
 }
 
 /// The error for records that are missing from the segment at `base`, with the remedy.
-pub(crate) fn loss<D: Disk>(dir: PartitionDir<'_, D>, base: Offset, position: u32, what: &str) -> Error {
+pub(crate) fn loss(dir: PartitionDir<'_>, base: Offset, position: u32, what: &str) -> Error {
     let marker = dir.disk.describe(&format!("{}/{}", dir.path, names::ACCEPT_LOSS));
     let (topic, partition) = dir.path.rsplit_once('-').unwrap_or_default();
     let why = format!(

@@ -3,7 +3,7 @@
 use crate::disk::if_exists;
 use crate::segment::index::{Entry, Index, OffsetEntry, TimeEntry};
 use crate::segment::{PartitionDir, Segment};
-use crate::{Disk, DiskFile, DiskResult, Error, Open, names};
+use crate::{Disk, DiskFile, DiskResult, DynDisk, DynFile, Error, Open, names};
 use record::HEADER_BYTES;
 use types::{Offset, Timestamp};
 
@@ -28,7 +28,7 @@ struct Stored<E> {
 
 impl StoredIndexes {
     /// Changes nothing: the files are evidence until the segment has been checked.
-    pub(crate) fn read<D: Disk>(dir: PartitionDir<'_, D>, base: Offset) -> Result<StoredIndexes, Error> {
+    pub(crate) fn read(dir: PartitionDir<'_>, base: Offset) -> Result<StoredIndexes, Error> {
         Ok(StoredIndexes {
             offsets: Stored::read(dir.disk, names::path(dir.path, base, names::INDEX))?,
             times: Stored::read(dir.disk, names::path(dir.path, base, names::TIMEINDEX))?,
@@ -36,7 +36,7 @@ impl StoredIndexes {
     }
 
     /// Gives `segment`, whose file has `length` bytes, these indexes, unless they have to be rebuilt.
-    pub(crate) fn attach<F>(&self, segment: &mut Segment<F>, length: u32) {
+    pub(crate) fn attach(&self, segment: &mut Segment, length: u32) {
         let (offsets, times) = (&self.offsets, &self.times);
         let zero = TimeEntry { timestamp: Timestamp(0), relative: 0 };
         let unusable = offsets.probes().any(|entry| entry.position == 0 || entry.position >= length)
@@ -62,14 +62,14 @@ impl StoredIndexes {
     }
 
     /// Truncates the files to the entries that `segment` kept. Returns whether either differs from the segment's index.
-    pub(crate) fn truncate<D: Disk>(&self, disk: &D, segment: &Segment<D::File>) -> Result<bool, Error> {
+    pub(crate) fn truncate(&self, disk: &DynDisk, segment: &Segment) -> Result<bool, Error> {
         let offsets = self.offsets.truncate(disk, &segment.offsets)?;
         Ok(self.times.truncate(disk, &segment.times)? || offsets)
     }
 }
 
 impl<E: Entry> Stored<E> {
-    fn read<D: Disk>(disk: &D, path: String) -> Result<Stored<E>, Error> {
+    fn read(disk: &DynDisk, path: String) -> Result<Stored<E>, Error> {
         let Some(file) = if_exists(disk.open(&path, Open::Read))? else {
             return Ok(Stored { path, bytes: 0, entries: 0, last: None, middle: None, last_used: None });
         };
@@ -87,7 +87,7 @@ impl<E: Entry> Stored<E> {
         self.last.into_iter().chain(self.middle)
     }
 
-    fn truncate<D: Disk>(&self, disk: &D, index: &Index<E>) -> Result<bool, Error> {
+    fn truncate(&self, disk: &DynDisk, index: &Index<E>) -> Result<bool, Error> {
         let kept = u64::from(index.written()) * E::BYTES as u64;
         if kept < self.bytes {
             disk.open(&self.path, Open::Write)?.truncate(kept)?;
@@ -97,7 +97,7 @@ impl<E: Entry> Stored<E> {
 }
 
 /// The number of entries before the zeros with which Kafka pads an index.
-pub(crate) fn unpadded_entries<F: DiskFile>(file: &F, entry_bytes: usize) -> DiskResult<u32> {
+pub(crate) fn unpadded_entries(file: &DynFile, entry_bytes: usize) -> DiskResult<u32> {
     let mut entry = vec![0; entry_bytes];
     let (mut low, mut high) = (0, u32::try_from(file.length()? / entry_bytes as u64).unwrap_or(u32::MAX));
     // Most indexes have no padding, so the binary search begins at the end.

@@ -7,18 +7,18 @@ use crate::segment::damage::{Damage, DamagedRange, Finding};
 use crate::segment::fingerprints::FOREIGN;
 use crate::segment::list::{CHANGED, Listed};
 use crate::segment::{PartitionDir, Segment, log_path};
-use crate::{Disk, Error, Log};
+use crate::{DynFile, Error, Log};
 use std::ops::Range;
 use types::Offset;
 
 /// A segment with more counts as damaged throughout.
 const RANGES_MAX: usize = 1_000;
 
-pub(crate) struct Inspection<'a, D: Disk> {
-    dir: PartitionDir<'a, D>,
+pub(crate) struct Inspection<'a> {
+    dir: PartitionDir<'a>,
     audit: &'a Audit,
     expected: Listed,
-    segment: Segment<D::File>,
+    segment: Segment,
     ranges: Vec<DamagedRange>,
     /// The offset after the last intact batch.
     pub after: Offset,
@@ -28,9 +28,9 @@ pub(crate) struct Inspection<'a, D: Disk> {
     is_unlocated: bool,
 }
 
-impl<'a, D: Disk> Inspection<'a, D> {
+impl<'a> Inspection<'a> {
     /// `segment` is empty.
-    pub(crate) fn new(dir: PartitionDir<'a, D>, audit: &'a Audit, segment: Segment<D::File>) -> Self {
+    pub(crate) fn new(dir: PartitionDir<'a>, audit: &'a Audit, segment: Segment) -> Self {
         let (expected, after) = (audit.expected(segment.base), segment.base);
         Inspection { dir, audit, expected, segment, ranges: Vec::new(), after, why: None, is_unlocated: false }
     }
@@ -48,10 +48,10 @@ impl<'a, D: Disk> Inspection<'a, D> {
     /// Also notes the leader epochs in `log`. `stored` is their checkpoint.
     pub(crate) fn read(
         &mut self,
-        (file, length): (&D::File, u32),
+        (file, length): (&DynFile, u32),
         end: Option<Offset>,
         stored: &Epochs,
-        log: &mut Log<D>,
+        log: &mut Log,
     ) -> Result<(), Error> {
         let Segment { base, changed, .. } = self.segment;
         let epochs = self.audit.inspected_epochs(stored, end);
@@ -99,7 +99,7 @@ impl<'a, D: Disk> Inspection<'a, D> {
         length: u32,
         gap: Option<Range<Offset>>,
         notes: &mut Vec<String>,
-    ) -> Result<Segment<D::File>, Error> {
+    ) -> Result<Segment, Error> {
         let Listed { base, bytes: listed, .. } = self.expected;
         let is_short = listed.map_or(self.segment.bytes < length, |bytes| self.segment.bytes < bytes);
         let is_sealed = self.audit.summary().is_some_and(|summary| base < summary.active);

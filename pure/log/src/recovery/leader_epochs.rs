@@ -56,7 +56,7 @@ struct Rebuilt {
     last_outlier: Option<Offset>,
 }
 
-impl<D: Disk> Recovery<D> {
+impl Recovery {
     /// The leader epoch checkpoint, if it exists and is valid.
     pub(crate) fn load_epochs(&self, contents: &Contents) -> Result<Option<Epochs>, Error> {
         if !contents.has_epochs {
@@ -69,7 +69,7 @@ impl<D: Disk> Recovery<D> {
     /// Fails if the batches, which replace the checkpoint, may be what is damaged.
     pub(super) fn take_epochs_from_batches(
         &self,
-        log: &mut Log<D>,
+        log: &mut Log,
         audit: &Audit,
         had_checkpoint: bool,
     ) -> Result<(), Error> {
@@ -93,7 +93,7 @@ impl<D: Disk> Recovery<D> {
     /// outdated, only the next batch and the partition's `current` epoch can contradict it.
     pub(super) fn find_wrong_epoch(
         &self,
-        log: &mut Log<D>,
+        log: &mut Log,
         audit: &Audit,
         stored: Option<&Epochs>,
         current: Option<LeaderEpoch>,
@@ -131,7 +131,7 @@ impl<D: Disk> Recovery<D> {
     }
 }
 
-impl<D: Disk> Log<D> {
+impl Log {
     /// Whether the leader epochs differ from the summary or, where that says nothing, from the batches around their starts.
     pub(super) fn has_wrong_epochs(&mut self, summary: &Summary) -> Result<bool, Error> {
         let Some(first) = self.segments.first().map(|segment| segment.base) else { return Ok(false) };

@@ -52,7 +52,7 @@ impl Contents {
 
 /// Completes or rolls back interrupted operations, and returns the resulting contents. The remains of segments stay, because
 /// they tell a lost segment from a removed one.
-pub(crate) fn clear<D: Disk>(dir: PartitionDir<'_, D>, notes: &mut Vec<String>) -> Result<Contents, Error> {
+pub(crate) fn clear(dir: PartitionDir<'_>, notes: &mut Vec<String>) -> Result<Contents, Error> {
     let mut list = dir.disk.list(dir.path)?;
     let remove = |name: &str| dir.disk.remove(&format!("{}/{name}", dir.path));
     let mut swaps = BTreeSet::new();
@@ -87,11 +87,7 @@ fn is_deleted_log(name: &str) -> bool {
 }
 
 /// Removes what is left of segments that are no longer in the log.
-pub(crate) fn remove_remains<D: Disk>(
-    dir: PartitionDir<'_, D>,
-    contents: &Contents,
-    notes: &mut Vec<String>,
-) -> Result<(), Error> {
+pub(crate) fn remove_remains(dir: PartitionDir<'_>, contents: &Contents, notes: &mut Vec<String>) -> Result<(), Error> {
     let remove = |name: &String| dir.disk.remove(&format!("{}/{name}", dir.path));
     for name in &contents.orphaned_files {
         if !name.ends_with(names::GAP) {
@@ -106,7 +102,7 @@ pub(crate) fn remove_remains<D: Disk>(
 }
 
 /// Whether all files of a new segment were renamed from `.cleaned` to `.swap`. Until then the old segments are intact.
-fn is_committed<D: Disk>(dir: PartitionDir<'_, D>, list: &[String], base: Offset) -> Result<bool, Error> {
+fn is_committed(dir: PartitionDir<'_>, list: &[String], base: Offset) -> Result<bool, Error> {
     let files = || list.iter().filter_map(|name| names::parse(name));
     let Some((old, _)) = files().rfind(|(other, suffix)| *other <= base && *suffix == names::LOG) else {
         return Ok(true);
@@ -119,12 +115,7 @@ fn is_committed<D: Disk>(dir: PartitionDir<'_, D>, list: &[String], base: Offset
 }
 
 /// Puts the `.swap` files of a segment in place. Kafka renames the `.log` file first in each step, Vltava last.
-fn finish_swap<D: Disk>(
-    dir: PartitionDir<'_, D>,
-    list: &[String],
-    base: Offset,
-    notes: &mut Vec<String>,
-) -> Result<(), Error> {
+fn finish_swap(dir: PartitionDir<'_>, list: &[String], base: Offset, notes: &mut Vec<String>) -> Result<(), Error> {
     let plain = |suffix: &str| names::path(dir.path, base, suffix);
     let swap = |suffix: &str| format!("{}{}", plain(suffix), names::SWAP);
     let suffixes = [names::INDEX, names::TIMEINDEX, names::TXNINDEX, names::LOG];
@@ -152,7 +143,7 @@ fn finish_swap<D: Disk>(
 }
 
 /// The offset after the last batch of a segment file.
-pub(crate) fn end_offset<D: Disk>(dir: PartitionDir<'_, D>, base: Offset, suffix: &str) -> Result<Offset, Error> {
+pub(crate) fn end_offset(dir: PartitionDir<'_>, base: Offset, suffix: &str) -> Result<Offset, Error> {
     let file = dir.open(base, suffix, Open::Read)?;
     let length = u32::try_from(file.length()?).unwrap_or(u32::MAX);
     let mut scan = Scan::new(&file, 0, length);
@@ -163,7 +154,7 @@ pub(crate) fn end_offset<D: Disk>(dir: PartitionDir<'_, D>, base: Offset, suffix
     Ok(end)
 }
 
-fn contents<D: Disk>(dir: PartitionDir<'_, D>, notes: &mut Vec<String>) -> Result<Contents, Error> {
+fn contents(dir: PartitionDir<'_>, notes: &mut Vec<String>) -> Result<Contents, Error> {
     let mut contents = Contents::default();
     let list = dir.disk.list(dir.path)?;
     for name in &list {

@@ -20,16 +20,16 @@ use crate::recovery::tail;
 use crate::segment::index::Index;
 use crate::segment::scan::{Found, Scan, Stop};
 use crate::segment::{PartitionDir, Segment, first_batch, gaps, log_path, txn_index};
-use crate::{Disk, DiskFile, Error, Log, Open, Recovery, Report, Span, Summary, Trust, has_legacy_messages, kafka};
+use crate::{DiskFile, DynFile, Error, Log, Open, Recovery, Report, Span, Summary, Trust, has_legacy_messages, kafka};
 use record::Invalid;
 use types::{Offset, Timestamp};
 
-pub(crate) struct Loader<'a, D: Disk> {
-    recovery: &'a Recovery<D>,
+pub(crate) struct Loader<'a> {
+    recovery: &'a Recovery,
     audit: &'a Audit,
-    dir: PartitionDir<'a, D>,
+    dir: PartitionDir<'a>,
     contents: &'a Contents,
-    log: &'a mut Log<D>,
+    log: &'a mut Log,
     report: &'a mut Report,
     /// The offset after the last batch seen. Behind a gap it is below the current segment's base offset.
     after: Offset,
@@ -38,23 +38,23 @@ pub(crate) struct Loader<'a, D: Disk> {
 }
 
 /// The segment that is being loaded.
-struct Current<'a, F> {
-    segment: Segment<F>,
-    file: F,
+struct Current<'a> {
+    segment: Segment,
+    file: DynFile,
     length: u32,
     indexes: StoredIndexes,
     /// Base offsets of the segments that follow.
     later: &'a [Offset],
 }
 
-impl<'a, D: Disk> Loader<'a, D> {
+impl<'a> Loader<'a> {
     pub(crate) fn new(
-        recovery: &'a Recovery<D>,
+        recovery: &'a Recovery,
         audit: &'a Audit,
         contents: &'a Contents,
-        log: &'a mut Log<D>,
+        log: &'a mut Log,
         report: &'a mut Report,
-    ) -> Loader<'a, D> {
+    ) -> Loader<'a> {
         let after = contents.segments.first().copied().unwrap_or(recovery.start_offset);
         Loader { recovery, audit, dir: recovery.partition_dir(), contents, log, report, after, behind_gap: None }
     }
@@ -107,10 +107,10 @@ impl<'a, D: Disk> Loader<'a, D> {
         Ok(last_writes)
     }
 
-    fn open(&self, base: Offset, later: &'a [Offset]) -> Result<Current<'a, D::File>, Error> {
+    fn open(&self, base: Offset, later: &'a [Offset]) -> Result<Current<'a>, Error> {
         let mut segment = Segment::new(base, self.recovery.now.wall);
         segment.has_aborted = self.contents.aborted.contains(&base);
-        let file: D::File = segment.open(self.dir, Open::Write).cloned()?;
+        let file: DynFile = segment.open(self.dir, Open::Write).cloned()?;
         let too_large = |_| self.dir.corrupt(base, u32::MAX, "the file exceeds the maximum segment size".to_owned());
         let length = u32::try_from(file.length()?).map_err(too_large)?;
         let below_recovery_point = later.first().is_some_and(|next| *next < self.recovery.recovery_point);
@@ -128,7 +128,7 @@ impl<'a, D: Disk> Loader<'a, D> {
     }
 
     /// Reads a segment completely to find its end. Returns false if the log was truncated there.
-    fn load_suspect(&mut self, current: &mut Current<'_, D::File>, epochs: &Epochs) -> Result<bool, Error> {
+    fn load_suspect(&mut self, current: &mut Current<'_>, epochs: &Epochs) -> Result<bool, Error> {
         let (base, length, next) = (current.segment.base, current.length, current.later.first().copied());
         self.behind_gap = None;
         current.segment = self.inspect(base, Some((&current.file, length)), next, epochs)?;
@@ -142,10 +142,10 @@ impl<'a, D: Disk> Loader<'a, D> {
     fn inspect(
         &mut self,
         base: Offset,
-        file: Option<(&D::File, u32)>,
+        file: Option<(&DynFile, u32)>,
         next: Option<Offset>,
         epochs: &Epochs,
-    ) -> Result<Segment<D::File>, Error> {
+    ) -> Result<Segment, Error> {
         let has_aborted = self.contents.aborted.contains(&base);
         let segment = Segment { has_aborted, ..Segment::new(base, self.recovery.now.wall) };
         let (mut inspection, length) = (Inspection::new(self.dir, self.audit, segment), file.map_or(0, |it| it.1));
@@ -167,7 +167,7 @@ impl<'a, D: Disk> Loader<'a, D> {
     }
 
     /// Finds the end of a segment. Returns false if the log was truncated there.
-    fn load(&mut self, current: &mut Current<'_, D::File>) -> Result<bool, Error> {
+    fn load(&mut self, current: &mut Current<'_>) -> Result<bool, Error> {
         let next = current.later.first().copied();
         if let Some(next) = next
             && !self.audit.is_short(current.segment.base)
@@ -200,7 +200,7 @@ impl<'a, D: Disk> Loader<'a, D> {
     /// No checksum covers a base offset, and no batch follows the last one of a segment. A wrong one would win elections.
     fn check_last_base_offset(
         &self,
-        segment: &Segment<D::File>,
+        segment: &Segment,
         next: Option<Offset>,
         flaw: Option<&Invalid>,
     ) -> Result<(), Error> {
@@ -227,7 +227,7 @@ impl<'a, D: Disk> Loader<'a, D> {
     }
 
     /// Whether a sealed segment has usable indexes and ends exactly at `next`, so that it needs no scan.
-    fn is_indexed_up_to(&self, current: &mut Current<'_, D::File>, next: Offset) -> bool {
+    fn is_indexed_up_to(&self, current: &mut Current<'_>, next: Offset) -> bool {
         let Current { segment, length, .. } = current;
         if segment.times.len() == 0 || (segment.offsets.len() == 0 && *length > self.log.config.index_interval_bytes) {
             return false;
@@ -241,7 +241,7 @@ impl<'a, D: Disk> Loader<'a, D> {
     }
 
     /// Drops the indexes if their last entry does not lead to a batch, which would look like a torn write.
-    fn check_last_entry(&self, current: &mut Current<'_, D::File>) -> Result<(), Error> {
+    fn check_last_entry(&self, current: &mut Current<'_>) -> Result<(), Error> {
         let Current { segment, file, length, .. } = current;
         let Some(entry) = segment.offsets.newest() else { return Ok(()) };
         match first_batch(self.dir, segment.base, &mut Scan::new(file, entry.position, *length), Some(entry)) {
@@ -255,7 +255,7 @@ impl<'a, D: Disk> Loader<'a, D> {
     }
 
     /// Walks the batches from the last index entry. Returns the reason if they end before the file does.
-    fn scan_tail(&mut self, current: &mut Current<'_, D::File>) -> Result<Option<Invalid>, Error> {
+    fn scan_tail(&mut self, current: &mut Current<'_>) -> Result<Option<Invalid>, Error> {
         let Current { segment, file, length, .. } = current;
         let from = segment.offsets.newest().map_or(0, |entry| entry.position);
         segment.bytes = from;
@@ -307,7 +307,7 @@ impl<'a, D: Disk> Loader<'a, D> {
     /// Checks a batch's offsets and, if it `verifies`, its checksum.
     fn check(
         &self,
-        file: &D::File,
+        file: &DynFile,
         found: &Found,
         (base, expected): (Offset, Offset),
         verifies: bool,
@@ -322,7 +322,7 @@ impl<'a, D: Disk> Loader<'a, D> {
     }
 
     /// Whether the rest of the file is unused space from Kafka's `preallocate=true`.
-    fn is_preallocated(&self, current: &Current<'_, D::File>) -> Result<bool, Error> {
+    fn is_preallocated(&self, current: &Current<'_>) -> Result<bool, Error> {
         let nothing_missing = match current.later.first() {
             Some(next) => self.log.end == *next,
             None => self.log.end >= self.recovery.recovery_point && self.is_takeover()?,
@@ -338,7 +338,7 @@ impl<'a, D: Disk> Loader<'a, D> {
         Ok(self.contents.is_inherited || kafka::has_padded_indexes(self.dir.disk, self.dir.path)?)
     }
 
-    fn refuse_legacy_messages(&self, file: &D::File, base: Offset, position: u32) -> Result<(), Error> {
+    fn refuse_legacy_messages(&self, file: &DynFile, base: Offset, position: u32) -> Result<(), Error> {
         if !has_legacy_messages(file, position.into())? {
             return Ok(());
         }
@@ -347,7 +347,7 @@ impl<'a, D: Disk> Loader<'a, D> {
     }
 
     /// Handles a segment that ends with a whole batch below `next`. Returns false if its tail was lost.
-    fn cross_gap(&mut self, current: &mut Current<'_, D::File>, next: Offset) -> Result<bool, Error> {
+    fn cross_gap(&mut self, current: &mut Current<'_>, next: Offset) -> Result<bool, Error> {
         let Recovery { trust, recovery_point, start_offset, cleaned_to, .. } = *self.recovery;
         let (base, end) = (current.segment.base, self.log.end);
         let marked_start = gaps::marked_start(self.dir, self.contents, next)?;
@@ -408,7 +408,7 @@ impl<'a, D: Disk> Loader<'a, D> {
 
     /// Truncates the segment after its last valid batch, or refuses if that would drop durable records. Returns whether the
     /// later segments remain. `flaw` is absent after an inspection, which has found every listed batch before these bytes.
-    fn cut(&mut self, current: &mut Current<'_, D::File>, flaw: Option<&Invalid>) -> Result<bool, Error> {
+    fn cut(&mut self, current: &mut Current<'_>, flaw: Option<&Invalid>) -> Result<bool, Error> {
         let why = flaw.map_or("the file does not end with an intact batch".to_owned(), Invalid::to_string);
         let Current { segment, file, length, later, .. } = current;
         let (position, length) = (segment.bytes, *length);

@@ -67,8 +67,8 @@ use crate::epochs::Epochs;
 use crate::segment::{PartitionDir, log_path, order, rewritten};
 use crate::state::Verification;
 use crate::{
-    Config, Disk, Error, ErrorKind, Evidence, Identity, Log, Open, Reason, SegmentList, Span, Summary, checkpoint,
-    names,
+    Config, Disk, DynDisk, Error, ErrorKind, Evidence, Identity, Log, Open, Reason, SegmentList, Span, Summary,
+    checkpoint, names,
 };
 use audit::Audit;
 use cases::{Certainty, Verdict};
@@ -92,8 +92,8 @@ pub enum Trust {
 }
 
 /// A job that opens and recovers one log, or creates it. It may run for a long time, independently of other partitions.
-pub struct Recovery<D: Disk = crate::DynDisk> {
-    pub disk: D,
+pub struct Recovery {
+    pub disk: DynDisk,
     pub identity: Identity,
     pub config: Arc<Config>,
     pub now: Now,
@@ -119,7 +119,7 @@ pub struct Report {
 
 const METADATA_BYTES_MAX: usize = 4096;
 
-impl<D: Disk> Recovery<D> {
+impl Recovery {
     /// Fails if records that `evidence` and `list` vouch for are missing, and rebuilds the derived files that contradict them.
     /// `epoch` is the partition's current leader epoch.
     pub fn run(
@@ -127,13 +127,13 @@ impl<D: Disk> Recovery<D> {
         evidence: Evidence,
         list: &SegmentList,
         epoch: Option<LeaderEpoch>,
-    ) -> Result<(Log<D>, Report), Error> {
+    ) -> Result<(Log, Report), Error> {
         self.attempt((evidence, list), epoch, None)
     }
 
     /// As `run`, for a log without another copy. It opens with [`Log::damaged_offsets`], unless serving the others could give
     /// a wrong result: if its end or the outcome of a transaction is unknown, or it has the files of another log.
-    pub fn run_despite_damage(self, evidence: Evidence, list: &SegmentList) -> Result<(Log<D>, Report), Error> {
+    pub fn run_despite_damage(self, evidence: Evidence, list: &SegmentList) -> Result<(Log, Report), Error> {
         let evidence = Evidence { committed_offset: None, ..evidence };
         let mut damaged = list.has_damage().then(BTreeSet::new);
         loop {
@@ -153,7 +153,7 @@ impl<D: Disk> Recovery<D> {
         (evidence, list): (Evidence, &SegmentList),
         epoch: Option<LeaderEpoch>,
         damaged: Option<&BTreeSet<Offset>>,
-    ) -> Result<(Log<D>, Report), Error> {
+    ) -> Result<(Log, Report), Error> {
         let mut log = Log::create(self.disk.clone(), self.identity.clone(), self.config.clone(), self.now);
         log.start = self.start_offset;
         log.rebuilt = evidence.summary.and_then(|summary| summary.rebuilt).map(Box::new);
@@ -234,13 +234,13 @@ impl<D: Disk> Recovery<D> {
         Ok((log, report))
     }
 
-    pub(crate) fn partition_dir(&self) -> PartitionDir<'_, D> {
+    pub(crate) fn partition_dir(&self) -> PartitionDir<'_> {
         PartitionDir { disk: &self.disk, path: &self.identity.folder }
     }
 
     fn remove_stale_segments(
         &self,
-        log: &mut Log<D>,
+        log: &mut Log,
         audit: &Audit,
         contents: &mut Contents,
         report: &mut Report,
@@ -263,7 +263,7 @@ impl<D: Disk> Recovery<D> {
     /// Loads the segments and their leader epochs. `stored` is the checkpoint, if it is valid.
     fn load_segments(
         &self,
-        log: &mut Log<D>,
+        log: &mut Log,
         audit: &Audit,
         contents: &Contents,
         stored: Option<&Epochs>,
@@ -290,7 +290,7 @@ impl<D: Disk> Recovery<D> {
     }
 
     /// Writes the leader epochs, topic id and indexes where their files differ from the recovered log.
-    fn write_derived_files(&self, log: &mut Log<D>, stored_epochs: &Epochs) -> Result<(), Error> {
+    fn write_derived_files(&self, log: &mut Log, stored_epochs: &Epochs) -> Result<(), Error> {
         log.drop_epochs_from(log.end);
         log.epochs.truncate_start(log.first_retained());
         // The log must be readable on a full disk. What these files lack is in memory, and is written before the next
@@ -331,7 +331,7 @@ impl<D: Disk> Recovery<D> {
     }
 
     /// Kafka's gaps and the accepted ones have their own markers now, so any new gap is a loss.
-    fn remove_markers(&self, log: &Log<D>, contents: &Contents, report: &mut Report) -> Result<(), Error> {
+    fn remove_markers(&self, log: &Log, contents: &Contents, report: &mut Report) -> Result<(), Error> {
         for (name, exists) in [(names::INHERITED, contents.is_inherited), (names::ACCEPT_LOSS, contents.accepts_loss)] {
             if exists {
                 self.disk.remove(&log.path_of(name))?;
@@ -390,7 +390,7 @@ impl<D: Disk> Recovery<D> {
     }
 
     /// Kafka with ZooKeeper can run without topic ids. Without one, a start after a reboot would take the log for a stray.
-    fn write_topic_id(&self, log: &mut Log<D>) -> Result<(), Error> {
+    fn write_topic_id(&self, log: &mut Log) -> Result<(), Error> {
         let path = format!("{}/{}", self.identity.folder, names::PARTITION_METADATA);
         match self.disk.write_small(&path, &checkpoint::encode_partition_metadata(self.identity.topic), true) {
             Ok(()) => log.durability.directory_created(),
@@ -402,7 +402,7 @@ impl<D: Disk> Recovery<D> {
 
     fn settle_offsets(
         &self,
-        log: &mut Log<D>,
+        log: &mut Log,
         audit: &Audit,
         remote_start: Option<Offset>,
         report: &mut Report,
@@ -450,7 +450,7 @@ impl<D: Disk> Recovery<D> {
     /// Rebuilds the producer state from the newest valid snapshot and the batches after it.
     fn load_producers(
         &self,
-        log: &mut Log<D>,
+        log: &mut Log,
         audit: &Audit,
         contents: &Contents,
         report: &mut Report,
@@ -480,7 +480,7 @@ impl<D: Disk> Recovery<D> {
     }
 }
 
-impl<D: Disk> Log<D> {
+impl Log {
     /// Takes segments that recovery cannot use out of the log.
     pub(crate) fn remove_unloaded(
         &mut self,

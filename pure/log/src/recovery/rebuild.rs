@@ -14,12 +14,12 @@ use crate::{Disk, DiskFile, Error, Log, Open, Report, Summary, names};
 use std::ops::Range;
 use types::{Offset, Timestamp};
 
-impl<D: Disk> Log<D> {
+impl Log {
     /// Makes sure of each segment's largest timestamp, which comes from its time index and decides its retention.
     pub(crate) fn check_time_indexes(&mut self, audit: &Audit, report: &mut Report) -> Result<(), Error> {
         let Some(summary) = audit.summary() else { return self.check_earlier_timestamps(report) };
         let sealed = self.sealed_in(&summary);
-        let matches = |log: &Log<D>| times_digest(&log.segments[sealed.clone()]) == summary.sealed_times;
+        let matches = |log: &Log| times_digest(&log.segments[sealed.clone()]) == summary.sealed_times;
         for at in if matches(self) { sealed.end } else { 0 }..self.segments.len() {
             let segment = &self.segments[at];
             let was_active = segment.base == summary.active && self.end >= summary.end;
@@ -131,7 +131,7 @@ impl<D: Disk> Log<D> {
             }
         }
         // The indexes from a suspect segment on may have been built without its damaged batches.
-        let is_unlisted = |it: &Segment<D::File>| audit.expected(it.base).aborted_digest != Some(it.aborted_digest);
+        let is_unlisted = |it: &Segment| audit.expected(it.base).aborted_digest != Some(it.aborted_digest);
         let mut suspects = self.segments.iter().filter(|it| audit.verdict(it.base) == Verdict::Suspect);
         let suspect = suspects.find(|it| it.damage.is_none() || is_unlisted(it)).map(|it| it.base);
         let changed = match audit.summary() {

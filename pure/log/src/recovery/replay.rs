@@ -7,7 +7,7 @@ use crate::recovery::audit::loss;
 use crate::segment::scan::Found;
 use crate::segment::txn_index::{self, Aborted};
 use crate::segment::{PartitionDir, Segment, log_path};
-use crate::{Disk, Error, Log, Open, Report, names};
+use crate::{Disk, DynFile, Error, Log, Open, Report, names};
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::Range;
 use types::{Offset, ProducerId};
@@ -15,7 +15,7 @@ use types::{Offset, ProducerId};
 /// A replay remembers the last batches of this many producers before it verifies them.
 const UNVERIFIED_PRODUCERS_MAX: usize = 4096;
 
-impl<D: Disk> Log<D> {
+impl Log {
     /// The newest valid producer snapshot at or below `below`, and its offset. Without one, it derives that of
     /// the first segment.
     pub(crate) fn newest_snapshot(&self, below: Offset) -> Result<(Producers, Offset), Error> {
@@ -155,12 +155,7 @@ impl<D: Disk> Log<D> {
 }
 
 /// A damaged transaction marker, for example, could turn an abort into a commit.
-fn read_verified<D: Disk>(
-    dir: PartitionDir<'_, D>,
-    base: Offset,
-    file: &D::File,
-    found: &Found,
-) -> Result<Vec<u8>, Error> {
+fn read_verified(dir: PartitionDir<'_>, base: Offset, file: &DynFile, found: &Found) -> Result<Vec<u8>, Error> {
     let batch = read_batch(file, found.position, &found.header)?;
     if record::crc_matches(&batch) {
         return Ok(batch);
@@ -171,9 +166,9 @@ fn read_verified<D: Disk>(
 }
 
 /// A replay cannot pass damaged records within `offsets` while a transaction is open, because its marker may be among them.
-fn check_no_marker_lost<D: Disk>(
-    dir: PartitionDir<'_, D>,
-    segment: &Segment<D::File>,
+fn check_no_marker_lost(
+    dir: PartitionDir<'_>,
+    segment: &Segment,
     offsets: Range<Offset>,
     producers: &Producers,
 ) -> Result<(), Error> {

@@ -6,12 +6,12 @@ use crate::recovery::tail;
 use crate::repair::walk;
 use crate::segment::fingerprints::Head;
 use crate::segment::list::Listed;
-use crate::{Disk, DiskFile, Error, Log, Open, Reason, SegmentList, Span, names};
+use crate::{Disk, DiskFile, DynFile, Error, Log, Open, Reason, SegmentList, Span, names};
 use types::Now;
 
 const TEMPORARY: &str = "tmp";
 
-impl<D: Disk> Log<D> {
+impl Log {
     pub(crate) fn restore_segments(
         &mut self,
         now: Now,
@@ -44,7 +44,7 @@ impl<D: Disk> Log<D> {
         let base = expected.base;
         let [path, backup, temporary] =
             [names::LOG, names::RESTORE, TEMPORARY].map(|suffix| names::path(&self.identity.folder, base, suffix));
-        let length = |file: &D::File| Ok::<_, Error>(u32::try_from(file.length()?).unwrap_or(u32::MAX));
+        let length = |file: &DynFile| Ok::<_, Error>(u32::try_from(file.length()?).unwrap_or(u32::MAX));
         // The backup may be read-only, or a link to the original.
         let (source, copy) = (self.disk.open(&backup, Open::Read)?, self.disk.open(&temporary, Open::Create)?);
         let damaged = self.disk.exists(&path).then(|| self.disk.open(&path, Open::Read)).transpose()?;

@@ -8,7 +8,7 @@ use crate::epochs::Epochs;
 use crate::segment::Segment;
 use crate::segment::fingerprints::Fingerprint;
 use crate::segment::list::{Listed, UnsyncedEpochs};
-use crate::{Disk, Log, SegmentList};
+use crate::{Log, SegmentList};
 use types::{LeaderEpoch, Offset, Timestamp};
 
 const VERSION: &str = "3";
@@ -212,16 +212,16 @@ pub(crate) fn add_to_digest(digest: u32, fields: &[i64]) -> u32 {
     digest.wrapping_add(u32::try_from(hash(fields) >> 32).expect("32 bits remain"))
 }
 
-pub(crate) fn times_digest<F>(segments: &[Segment<F>]) -> u32 {
+pub(crate) fn times_digest(segments: &[Segment]) -> u32 {
     let used = segments.iter().filter(|segment| segment.bytes > 0);
     used.fold(0, |digest, it| add_to_digest(digest, &[it.base.0, it.max_timestamp.0, it.max_timestamp_offset.0]))
 }
 
-pub(crate) fn aborted_digest<F>(segments: &[Segment<F>]) -> u32 {
+pub(crate) fn aborted_digest(segments: &[Segment]) -> u32 {
     segments.iter().fold(0, |digest, segment| digest.wrapping_add(segment.aborted_digest))
 }
 
-impl<D: Disk> Log<D> {
+impl Log {
     /// Records that this log had committed records below `offset` when it was emptied in `epoch`.
     pub fn set_rebuilt(&mut self, offset: Offset, epoch: LeaderEpoch) {
         self.rebuilt = Some(Box::new((offset, epoch)));

@@ -4,30 +4,30 @@ use super::audit::{Audit, loss};
 use super::cases::{self, Fails, Symptom, Verdict};
 use super::leftovers::Contents;
 use crate::segment::fingerprints::FOREIGN;
-use crate::{Disk, Error, Evidence, Log, Recovery, Summary, Trust};
+use crate::{Error, Evidence, Log, Recovery, Summary, Trust};
 use types::Offset;
 
 /// The damaged segment, and what is wrong with it.
 type Finding = (Offset, String);
 
-pub(crate) struct Examination<'a, D: Disk> {
-    pub recovery: &'a Recovery<D>,
+pub(crate) struct Examination<'a> {
+    pub recovery: &'a Recovery,
     pub audit: &'a Audit,
     pub contents: &'a Contents,
 }
 
-impl<D: Disk> Examination<'_, D> {
+impl Examination<'_> {
     /// Fails if the names and sizes alone show a loss. It changes no file, so every start fails in the same way.
-    pub(crate) fn check_files(&self, log: &mut Log<D>) -> Result<(), Error> {
+    pub(crate) fn check_files(&self, log: &mut Log) -> Result<(), Error> {
         self.check(&cases::BEFORE_LOADING, log)
     }
 
     /// Checks where the loaded segments end, and that they belong to this log.
-    pub(crate) fn check_loaded(&self, log: &mut Log<D>) -> Result<(), Error> {
+    pub(crate) fn check_loaded(&self, log: &mut Log) -> Result<(), Error> {
         self.check(&cases::AFTER_LOADING, log)
     }
 
-    fn check(&self, table: &[(Symptom, cases::Row<Fails>)], log: &mut Log<D>) -> Result<(), Error> {
+    fn check(&self, table: &[(Symptom, cases::Row<Fails>)], log: &mut Log) -> Result<(), Error> {
         for (symptom, row) in table {
             let fails = match self.audit.certainty.cell(row) {
                 Fails::Always => true,
@@ -42,7 +42,7 @@ impl<D: Disk> Examination<'_, D> {
         Ok(())
     }
 
-    fn find(&self, symptom: Symptom, log: &mut Log<D>) -> Result<Option<Finding>, Error> {
+    fn find(&self, symptom: Symptom, log: &mut Log) -> Result<Option<Finding>, Error> {
         let audit = self.audit;
         let unrecorded = |base| (base, "the file is missing, and no deletion of it was recorded".to_owned());
         Ok(match (symptom, audit.summary()) {
@@ -111,23 +111,23 @@ impl<D: Disk> Examination<'_, D> {
         }
     }
 
-    fn last_base(&self, log: &Log<D>) -> Offset {
+    fn last_base(&self, log: &Log) -> Offset {
         let listed = self.audit.summary().map_or(log.end, |summary| summary.first);
         log.segments.last().map_or(listed, |segment| segment.base)
     }
 
-    fn early_end(&self, log: &Log<D>) -> Option<Finding> {
+    fn early_end(&self, log: &Log) -> Option<Finding> {
         let last = self.last_base(log);
         let is_last_missing = self.audit.summary().is_some_and(|summary| summary.active > last);
         let base = if is_last_missing { log.end } else { last };
         (log.end < self.audit.required_end).then(|| (base, self.audit.describe_flushed_loss(log.end)))
     }
 
-    fn other_end(&self, log: &Log<D>, summary: &Summary) -> Finding {
+    fn other_end(&self, log: &Log, summary: &Summary) -> Finding {
         (self.last_base(log), format!("the log ends at offset {}, but ended at {}", log.end, summary.end))
     }
 
-    fn foreign_segment(&self, log: &mut Log<D>) -> Option<Offset> {
+    fn foreign_segment(&self, log: &mut Log) -> Option<Offset> {
         let first = log.segments.first()?.base;
         let known = self.audit.list.0.iter().flat_map(|listed| listed.head.below(self.audit.required_end));
         known.filter(|(offset, _)| *offset >= first).find_map(|(offset, expected)| {
@@ -137,7 +137,7 @@ impl<D: Disk> Examination<'_, D> {
         })
     }
 
-    fn missing_committed_bytes(&self, log: &mut Log<D>, summary: &Summary) -> Result<Option<Finding>, Error> {
+    fn missing_committed_bytes(&self, log: &mut Log, summary: &Summary) -> Result<Option<Finding>, Error> {
         let is_committed =
             !summary.is_interrupted && summary.active_bytes > 0 && summary.end <= self.audit.required_end;
         let Some(at) = log.segments.iter().position(|it| it.base == summary.active).filter(|_| is_committed) else {
@@ -157,7 +157,7 @@ impl<D: Disk> Examination<'_, D> {
 
 /// The base offset of the first segment, if it has vanished since the checkpoint. A deleted file does not show how far retention
 /// went, so another replica has to tell if there is one.
-pub(crate) fn lost_head<D: Disk>(recovery: &Recovery<D>, evidence: Evidence, contents: &Contents) -> Option<Offset> {
+pub(crate) fn lost_head(recovery: &Recovery, evidence: Evidence, contents: &Contents) -> Option<Offset> {
     let (first, found) = (evidence.summary.map_or(Offset::ZERO, |summary| summary.first), *contents.segments.first()?);
     types::mark!("segment-below-summary", found < first);
     if first.max(recovery.start_offset) >= found || contents.remote_start.is_some() {

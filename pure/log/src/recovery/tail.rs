@@ -2,14 +2,14 @@
 
 use crate::read::timestamps::read_batch;
 use crate::segment::scan::{Scan, Stop};
-use crate::{DiskFile, Error};
+use crate::{DiskFile, DynFile, Error};
 use record::{HEADER_BYTES, Header};
 use types::Offset;
 
 const WINDOW_BYTES: usize = 1 << 20;
 
 /// Whether a complete batch that continues the log starts at or after `position`.
-pub(crate) fn batch_follows<F: DiskFile>(file: &F, position: u32, length: u32, end: Offset) -> Result<bool, Error> {
+pub(crate) fn batch_follows(file: &DynFile, position: u32, length: u32, end: Offset) -> Result<bool, Error> {
     let mut at = position;
     let mut buffer = window(position, length);
     while (at as usize) + HEADER_BYTES <= length as usize {
@@ -39,7 +39,7 @@ pub(crate) fn batch_follows<F: DiskFile>(file: &F, position: u32, length: u32, e
 }
 
 /// The header of a complete batch at `position`, whatever its offsets and checksum.
-pub(crate) fn header_at<F: DiskFile>(file: &F, position: u32, length: u32) -> Result<Option<Header>, Error> {
+pub(crate) fn header_at(file: &DynFile, position: u32, length: u32) -> Result<Option<Header>, Error> {
     match Scan::new(file, position, length).next() {
         Ok(found) => Ok(found.map(|it| it.header)),
         Err(Stop::Bad { .. }) => Ok(None),
@@ -48,7 +48,7 @@ pub(crate) fn header_at<F: DiskFile>(file: &F, position: u32, length: u32) -> Re
 }
 
 /// Whether the file holds only zeros from `position` to `length`.
-pub(crate) fn is_padding<F: DiskFile>(file: &F, position: u32, length: u32) -> Result<bool, Error> {
+pub(crate) fn is_padding(file: &DynFile, position: u32, length: u32) -> Result<bool, Error> {
     let mut buffer = window(position, length);
     for at in (position..length).step_by(WINDOW_BYTES) {
         let read = file.read_at(u64::from(at), &mut buffer)?;
@@ -60,7 +60,7 @@ pub(crate) fn is_padding<F: DiskFile>(file: &F, position: u32, length: u32) -> R
 }
 
 /// Copies the bytes at `positions` to `start` in `to`.
-pub(crate) fn copy<F: DiskFile>(file: &F, positions: std::ops::Range<u32>, to: &F, start: u32) -> Result<(), Error> {
+pub(crate) fn copy(file: &DynFile, positions: std::ops::Range<u32>, to: &DynFile, start: u32) -> Result<(), Error> {
     let (position, length) = (positions.start, positions.end);
     let mut buffer = window(position, length);
     for at in (position..length).step_by(WINDOW_BYTES) {

@@ -5,13 +5,13 @@ use crate::disk::if_exists;
 use crate::segment::batches::BatchReader;
 use crate::segment::{PartitionDir, log_path};
 use crate::state::{Generation, Verification};
-use crate::{Disk, DiskFile, Error, Identity, Log, Open, names};
+use crate::{Disk, DiskFile, DynDisk, Error, Identity, Log, Open, names};
 use std::ops::Range;
 use types::Offset;
 
 /// Reads batches and verifies their checksums.
-pub struct VerifyJob<D> {
-    pub(crate) disk: D,
+pub struct VerifyJob {
+    pub(crate) disk: DynDisk,
     identity: Identity,
     /// The base offset of each segment and the number of bytes to read.
     segments: Vec<(Offset, u32)>,
@@ -27,7 +27,7 @@ pub struct Verified {
     result: Result<(), Error>,
 }
 
-impl<D: Disk> VerifyJob<D> {
+impl VerifyJob {
     pub(crate) fn run(self) -> Verified {
         let result = self.segments.iter().try_for_each(|(base, bytes)| self.verify(*base, *bytes));
         Verified { result, unverified: self.unverified, generation: self.generation }
@@ -45,9 +45,9 @@ impl<D: Disk> VerifyJob<D> {
     }
 }
 
-impl<D: Disk> Log<D> {
+impl Log {
     /// Starts the one-time verification of the data that the previous run left unsynced.
-    pub(crate) fn start_verify(&mut self) -> Option<VerifyJob<D>> {
+    pub(crate) fn start_verify(&mut self) -> Option<VerifyJob> {
         let Range { start: from, end: to } = self.verification.start()?;
         let first = self.segment_of(from);
         let segments = self.segments[first..].iter().filter(|segment| segment.base < to && segment.bytes > 0);

@@ -2,7 +2,7 @@
 
 use crate::read::timestamps::read_batch;
 use crate::segment::scan::{Found, Scan};
-use crate::{AbortedRange, Dated, DiskFile, DiskResult, Error, FileRange, Range};
+use crate::{AbortedRange, Dated, DiskFile, DiskResult, DynFile, Error, FileRange, Range};
 use types::{Offset, ProducerId, Timestamp};
 
 /// The distance between the entries of a chunk's index.
@@ -11,8 +11,8 @@ const INDEX_INTERVAL_BYTES: u32 = 16 << 10;
 const PREFIX_BYTES: usize = 12;
 
 #[derive(Debug)]
-pub struct Chunk<F> {
-    file: F,
+pub struct Chunk {
+    file: DynFile,
     bytes: u32,
     /// Its first batch may begin earlier or later. Its last batch ends exactly here.
     offsets: std::ops::Range<Offset>,
@@ -22,8 +22,8 @@ pub struct Chunk<F> {
 }
 
 /// Writes a chunk to an empty file as its bytes arrive, so that a download needs no buffer of its size.
-pub struct ChunkWriter<F> {
-    file: F,
+pub struct ChunkWriter {
+    file: DynFile,
     bytes: u32,
     index: Vec<(Offset, u32)>,
     /// The position of the next batch, and as much of its base offset and length as has arrived.
@@ -31,8 +31,8 @@ pub struct ChunkWriter<F> {
     prefix: Vec<u8>,
 }
 
-impl<F: DiskFile> ChunkWriter<F> {
-    pub fn new(file: F) -> ChunkWriter<F> {
+impl ChunkWriter {
+    pub fn new(file: DynFile) -> ChunkWriter {
         ChunkWriter { file, bytes: 0, index: Vec::new(), batch: 0, prefix: Vec::new() }
     }
 
@@ -54,7 +54,7 @@ impl<F: DiskFile> ChunkWriter<F> {
     }
 
     /// The caller has verified the checksum of all bytes.
-    pub fn finish(self, offsets: std::ops::Range<Offset>, aborted: Vec<AbortedRange>) -> Chunk<F> {
+    pub fn finish(self, offsets: std::ops::Range<Offset>, aborted: Vec<AbortedRange>) -> Chunk {
         Chunk { file: self.file, bytes: self.bytes, offsets, index: self.index, aborted }
     }
 }
@@ -66,7 +66,7 @@ fn parse_prefix(prefix: &[u8]) -> Option<(Offset, u32)> {
     Some((Offset(i64::from_be_bytes(*base)), length.saturating_add(u32::try_from(PREFIX_BYTES).ok()?)))
 }
 
-impl<F: DiskFile> Chunk<F> {
+impl Chunk {
     #[must_use]
     pub fn offsets(&self) -> std::ops::Range<Offset> {
         self.offsets.clone()
@@ -77,7 +77,7 @@ impl<F: DiskFile> Chunk<F> {
         self.bytes
     }
 
-    pub(crate) fn read(&self, range: &Range) -> Result<Option<FileRange<F>>, Error> {
+    pub(crate) fn read(&self, range: &Range) -> Result<Option<FileRange>, Error> {
         let Some(first) = self.find(range.from)? else { return Ok(None) };
         let limit = self.find(range.upper)?.map_or(self.bytes, |found| found.position);
         let (available, first_length) = (limit.saturating_sub(first.position), first.end() - first.position);
@@ -99,7 +99,7 @@ impl<F: DiskFile> Chunk<F> {
         }))
     }
 
-    pub(crate) fn aborted_in(&self, from: Offset, piece: &FileRange<F>) -> Result<Vec<(ProducerId, Offset)>, Error> {
+    pub(crate) fn aborted_in(&self, from: Offset, piece: &FileRange) -> Result<Vec<(ProducerId, Offset)>, Error> {
         if self.aborted.is_empty() {
             return Ok(Vec::new());
         }
@@ -162,7 +162,9 @@ mod tests {
     use types::{Offset, Rng, Timestamp};
 
     fn index_of(bytes: &[u8], piece_bytes: usize) -> Vec<(Offset, u32)> {
-        let mut writer = ChunkWriter::new(MemoryDisk::new(1).temporary_file("chunk").expect("the disk has space"));
+        let mut writer = ChunkWriter::new(
+            crate::DynDisk::new(&MemoryDisk::new(1)).temporary_file("chunk").expect("the disk has space"),
+        );
         bytes.chunks(piece_bytes).for_each(|piece| writer.append(piece).expect("the disk has space"));
         writer.index
     }

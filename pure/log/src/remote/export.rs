@@ -3,14 +3,14 @@
 use crate::epochs::KnownEpochs;
 use crate::producers::{Completed, Producers, producer_snapshot, read_marker};
 use crate::segment::{log_path, order, txn_index};
-use crate::{AbortedRange, Disk, DiskFile, Error, FilePath, Log, Producer, Range};
+use crate::{AbortedRange, DiskFile, DynFile, Error, FilePath, Log, Producer, Range};
 use record::{Batches, EndTransaction, HEADER_BYTES, Header};
 use types::{LeaderEpoch, Offset, ProducerId, Timestamp};
 
 /// A job that reads batches of one segment. It holds the file open, so retention and compaction can continue.
 #[derive(Debug)]
-pub struct Export<F> {
-    file: F,
+pub struct Export {
+    file: DynFile,
     path: FilePath,
     positions: std::ops::Range<u64>,
     from: Offset,
@@ -34,8 +34,8 @@ pub struct ChunkSummary {
 }
 
 #[derive(Debug)]
-pub struct Exported<F> {
-    pub file: F,
+pub struct Exported {
+    pub file: DynFile,
     /// Of the first chunk. The others follow without a gap.
     pub position: u64,
     /// Never empty.
@@ -93,9 +93,9 @@ pub fn fingerprint(header: &Header) -> Option<u32> {
     (!header.lacks_records() && header.delete_horizon().is_none()).then_some(header.crc)
 }
 
-impl<D: Disk> Log<D> {
+impl Log {
     /// `range.upper` must not exceed the last stable offset. `None` if the range has no batch.
-    pub fn export(&mut self, now: Timestamp, range: &Range) -> Result<Option<Export<D::File>>, Error> {
+    pub fn export(&mut self, now: Timestamp, range: &Range) -> Result<Option<Export>, Error> {
         let Some(piece) = self.read(range)? else { return Ok(None) };
         let (_, upper) = self.boundary_after(range.from, &piece)?;
         let first = self.seek_in_order(range.from);
@@ -129,9 +129,9 @@ impl<D: Disk> Log<D> {
     }
 }
 
-impl<F: DiskFile> Export<F> {
+impl Export {
     /// Verifies every batch. `producers` is the snapshot before the first one, or empty if there is none.
-    pub fn run(self, producers: &[u8], chunk_bytes: u32) -> Result<Exported<F>, Error> {
+    pub fn run(self, producers: &[u8], chunk_bytes: u32) -> Result<Exported, Error> {
         let mut producers = ProducerReplay::new(producers);
         let (mut chunks, mut epochs, mut last) = (Vec::new(), Vec::new(), None);
         let (mut position, mut buffer) = (self.positions.start, Vec::new());

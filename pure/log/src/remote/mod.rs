@@ -12,12 +12,12 @@ pub(crate) mod export;
 pub(crate) mod recall;
 
 use crate::epochs::Epochs;
-use crate::{Chunk, Dated, Disk, DiskResult, Error, FileRange, Log, Open, Range, names};
+use crate::{Chunk, Dated, Disk, DiskResult, DynDisk, Error, FileRange, Log, Open, Range, names};
 use record::Header;
 use std::collections::BTreeMap;
 use types::{LeaderEpoch, Offset, Timestamp};
 
-pub(crate) struct RemoteState<F> {
+pub(crate) struct RemoteState {
     /// The offset in the name of the marker file. Without one, recovery starts the log at its first segment.
     pub marker: Option<Offset>,
     /// Everything below is durably recorded in remote storage.
@@ -30,10 +30,10 @@ pub(crate) struct RemoteState<F> {
     pub tombstones_from: Option<Offset>,
     pub has_begun_recall: bool,
     /// By base offset.
-    chunks: BTreeMap<Offset, Chunk<F>>,
+    chunks: BTreeMap<Offset, Chunk>,
 }
 
-impl<D: Disk> Log<D> {
+impl Log {
     /// The first offset on the local disk.
     #[must_use]
     pub fn local_start_offset(&self) -> Offset {
@@ -53,7 +53,7 @@ impl<D: Disk> Log<D> {
 
     /// The log directory.
     #[must_use]
-    pub fn disk(&self) -> &D {
+    pub fn disk(&self) -> &DynDisk {
         &self.disk
     }
 
@@ -148,7 +148,7 @@ impl<D: Disk> Log<D> {
     }
 
     /// Replaces the chunks that begin within it. They are from an earlier upload of these offsets, and would hide it from lookups.
-    pub fn cache_chunk(&mut self, chunk: Chunk<D::File>) {
+    pub fn cache_chunk(&mut self, chunk: Chunk) {
         let chunks = &mut self.remote_state().chunks;
         chunks.extract_if(chunk.offsets(), |_, _| true).for_each(drop);
         chunks.insert(chunk.offsets().start, chunk);
@@ -158,17 +158,17 @@ impl<D: Disk> Log<D> {
         self.remote.iter_mut().for_each(|remote| remote.chunks.clear());
     }
 
-    pub fn evict_chunk(&mut self, base: Offset) -> Option<Chunk<D::File>> {
+    pub fn evict_chunk(&mut self, base: Offset) -> Option<Chunk> {
         self.remote.as_mut()?.chunks.remove(&base)
     }
 
     /// The cached chunk that covers `offset`.
-    pub fn cached_chunk(&self, offset: Offset) -> Result<&Chunk<D::File>, Error> {
+    pub fn cached_chunk(&self, offset: Offset) -> Result<&Chunk, Error> {
         let chunk = self.remote.as_ref().and_then(|remote| remote.chunks.range(..=offset).next_back());
         chunk.map(|(_, chunk)| chunk).filter(|it| it.offsets().contains(&offset)).ok_or(Error::Remote { asked: offset })
     }
 
-    pub(crate) fn read_remote(&self, range: &Range) -> Result<Option<FileRange<D::File>>, Error> {
+    pub(crate) fn read_remote(&self, range: &Range) -> Result<Option<FileRange>, Error> {
         self.cached_chunk(range.from)?.read(range)
     }
 
@@ -177,7 +177,7 @@ impl<D: Disk> Log<D> {
         Ok(self.cached_chunk(offset)?.first_at(offset, timestamp)?.filter(|found| self.is_remote(found.offset)))
     }
 
-    pub(crate) fn remote_state(&mut self) -> &mut RemoteState<D::File> {
+    pub(crate) fn remote_state(&mut self) -> &mut RemoteState {
         let empty = || {
             Box::new(RemoteState {
                 marker: None,
@@ -213,6 +213,6 @@ impl<D: Disk> Log<D> {
 }
 
 /// Whether a stopped node's partition directory may lack records that are only in remote storage.
-pub fn has_remote_records<D: Disk>(disk: &D, directory: &str) -> DiskResult<bool> {
+pub fn has_remote_records(disk: &DynDisk, directory: &str) -> DiskResult<bool> {
     Ok(disk.list(directory)?.iter().any(|name| matches!(names::parse(name), Some((_, names::REMOTE)))))
 }

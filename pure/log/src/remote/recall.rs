@@ -8,8 +8,8 @@ use crate::{Arrival, Disk, DiskFile, Error, ErrorKind, FileRange, Identity, Log,
 use types::{Now, Offset};
 
 /// Its methods block, and belong in a job.
-pub struct Recall<D: Disk = crate::DynDisk> {
-    log: Log<D>,
+pub struct Recall {
+    log: Log,
     start: Offset,
     /// The base offset of the segment that its last one must precede.
     target: Offset,
@@ -18,14 +18,14 @@ pub struct Recall<D: Disk = crate::DynDisk> {
     is_prepared: bool,
 }
 
-impl<D: Disk> Recall<D> {
+impl Recall {
     /// The next offset to append.
     #[must_use]
     pub fn position(&self) -> Offset {
         self.log.end.max(self.start)
     }
 
-    pub fn append(&mut self, now: Now, piece: &FileRange<D::File>) -> Result<(), Error> {
+    pub fn append(&mut self, now: Now, piece: &FileRange) -> Result<(), Error> {
         self.prepare(now)?;
         let mut batches = vec![0; piece.length as usize];
         let read = piece.file.read_at(piece.position, &mut batches)?;
@@ -70,8 +70,8 @@ impl<D: Disk> Recall<D> {
     }
 }
 
-impl<D: Disk> Log<D> {
-    pub fn begin_recall(&mut self, now: Now) -> Recall<D> {
+impl Log {
+    pub fn begin_recall(&mut self, now: Now) -> Recall {
         self.remote_state().has_begun_recall = true;
         let directory = self.recall_directory().into();
         let log = Log::create(
@@ -86,14 +86,14 @@ impl<D: Disk> Log<D> {
 
     /// Whether a recall can still restore all remote records of this log.
     #[must_use]
-    pub fn fits(&self, recall: &Recall<D>) -> bool {
+    pub fn fits(&self, recall: &Recall) -> bool {
         // A move to another directory reopens the log and leaves the recall's files behind.
         let is_own = self.remote.as_ref().is_some_and(|remote| remote.has_begun_recall);
         is_own && recall.target == self.segments[0].base && recall.start <= self.start
     }
 
     /// Moves one segment of a sealed recall in front of the first local one.
-    pub fn adopt_segment(&mut self, recall: &mut Recall<D>) -> Result<(), Error> {
+    pub fn adopt_segment(&mut self, recall: &mut Recall) -> Result<(), Error> {
         assert!(self.fits(recall), "a recall is discarded when its log changes");
         let at = recall
             .log
@@ -136,7 +136,7 @@ impl<D: Disk> Log<D> {
 
 #[cfg(test)]
 mod tests {
-    use crate::{Disk, Identity, Log, MemoryDisk, Reason, Recovery, Resume, Trust, names};
+    use crate::{Disk, DynDisk, Identity, Log, MemoryDisk, Reason, Recovery, Resume, Trust, names};
     use std::sync::Arc;
     use types::{Now, Offset, Uuid};
 
@@ -149,7 +149,7 @@ mod tests {
     fn the_marker_outlasts_a_recall_until_the_log_start_offset_is_checkpointed() {
         let (disk, now) = (MemoryDisk::new(1), Now::default());
         let identity = Identity { folder: "t-0".into(), topic: Uuid([7; 16]) };
-        let mut log = Log::create(disk.clone(), identity, Arc::default(), now);
+        let mut log = Log::create(DynDisk::new(&disk), identity, Arc::default(), now);
         log.set_checkpointed_start(Offset::ZERO);
         let resume = Resume { start: Offset(3), end: Offset(47), producers: &[], epochs: &[] };
         log.discard_and_resume(now, &resume, Reason::Uploaded).unwrap();
@@ -167,21 +167,29 @@ mod tests {
     fn check_empty_recall(start: i64) {
         let (disk, now) = (MemoryDisk::new(1), Now::default());
         let identity = Identity { folder: "t-0".into(), topic: Uuid([7; 16]) };
-        let mut log = Log::create(disk.clone(), identity.clone(), Arc::default(), now);
+        let mut log = Log::create(DynDisk::new(&disk), identity.clone(), Arc::default(), now);
         let resume = Resume { start: Offset(start), end: Offset(47), producers: &[], epochs: &[] };
         log.discard_and_resume(now, &resume, Reason::Uploaded).unwrap();
         let mut recall = log.begin_recall(now);
         recall.seal(now).unwrap();
         log.adopt_segment(&mut recall).unwrap();
-        let state = |log: &Log<MemoryDisk>| (log.start_offset().0, log.end_offset().0, log.has_remote_records());
+        let state = |log: &Log| (log.start_offset().0, log.end_offset().0, log.has_remote_records());
         assert_eq!(state(&log), (start, 47, false));
         assert!(disk.exists(&names::path("t-0", Offset(start), names::INDEX)));
 
         drop((log, recall));
         disk.lose_power();
         let (config, trust, zero) = (Arc::default(), Trust::PowerLost, Offset::ZERO);
-        let recovery =
-            Recovery { disk, identity, config, now, trust, recovery_point: zero, start_offset: zero, cleaned_to: zero };
+        let recovery = Recovery {
+            disk: DynDisk::new(&disk),
+            identity,
+            config,
+            now,
+            trust,
+            recovery_point: zero,
+            start_offset: zero,
+            cleaned_to: zero,
+        };
         assert_eq!(
             state(&recovery.run(crate::Evidence::default(), &crate::SegmentList::default(), None).unwrap().0),
             (start, 47, false)

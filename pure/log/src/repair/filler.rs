@@ -20,7 +20,7 @@ use crate::recovery::leftovers::Contents;
 use crate::segment::damage::DamagedRange;
 use crate::segment::scan::Scan;
 use crate::segment::{log_path, txn_index};
-use crate::{Disk, DiskFile, Error, Open, Recovery, SegmentList, Trust, names};
+use crate::{DiskFile, Error, Open, Recovery, SegmentList, Trust, names};
 use bytes::Bytes;
 use record::{Builder, EndTransaction, Header, Template};
 use std::collections::BTreeMap;
@@ -29,8 +29,8 @@ use types::{LeaderEpoch, Offset, ProducerEpoch, ProducerId, Timestamp};
 
 const NEXT_DECIDES: &str = "that producer's next marker decides it";
 
-pub(super) struct Filler<'a, D: Disk> {
-    pub recovery: &'a Recovery<D>,
+pub(super) struct Filler<'a> {
+    pub recovery: &'a Recovery,
     pub contents: &'a Contents,
     pub list: &'a SegmentList,
     pub survey: &'a Survey,
@@ -70,7 +70,7 @@ struct Interrupted {
     is_followed_by_commit: bool,
 }
 
-impl<D: Disk> Filler<'_, D> {
+impl Filler<'_> {
     /// By their offsets. The log ends at `end` afterwards.
     pub fn batches(&self, end: Offset, notes: &mut Vec<String>) -> Result<BTreeMap<Offset, Bytes>, Error> {
         let Some(first) = self.given_up(Offset::ZERO..end).next() else { return Ok(BTreeMap::new()) };

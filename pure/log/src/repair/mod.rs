@@ -58,13 +58,13 @@ pub use salvage::{Salvage, Salvaged, Wanted};
 pub use scrub::{Progress, Scrub, ScrubCursor, Scrubbed};
 pub use survey::Survey;
 
-use crate::{Disk, DynDisk, Error, Evidence, Recovery, SegmentList};
+use crate::{Error, Evidence, Recovery, SegmentList};
 use types::LeaderEpoch;
 
 /// A step in the repair of a closed log.
-pub struct Step<D: Disk = DynDisk> {
+pub struct Step {
     /// What the log would be recovered with.
-    pub recovery: Recovery<D>,
+    pub recovery: Recovery,
     pub evidence: Evidence,
     /// The list that belongs to the summary in `evidence`.
     pub fingerprints: SegmentList,
@@ -88,7 +88,7 @@ pub struct Stepped {
     pub notes: Vec<String>,
 }
 
-impl<D: Disk> Step<D> {
+impl Step {
     /// `epoch` is the partition's current leader epoch. A batch with a higher one is damaged.
     pub fn run(self, epoch: Option<LeaderEpoch>) -> Result<Stepped, Error> {
         let mut notes = Vec::new();

@@ -26,18 +26,18 @@ pub enum Ending {
     GivenUp,
 }
 
-struct Rewriter<'a, D: Disk> {
-    recovery: &'a Recovery<D>,
+struct Rewriter<'a> {
+    recovery: &'a Recovery,
     /// It has no segments, and serves as the gate and the quarantine.
-    log: Log<D>,
+    log: Log,
     contents: Contents,
     permit: Permit,
     notes: &'a mut Vec<String>,
 }
 
 /// Fills the beginning of a hole in place. A crash leaves it damaged or filled.
-pub(super) fn patch<D: Disk>(
-    (recovery, evidence, list): (&Recovery<D>, Evidence, &SegmentList),
+pub(super) fn patch(
+    (recovery, evidence, list): (&Recovery, Evidence, &SegmentList),
     mut survey: Survey,
     patch: &Patch,
     notes: &mut Vec<String>,
@@ -70,8 +70,8 @@ pub(super) fn patch<D: Disk>(
     Ok(survey)
 }
 
-pub(super) fn finish<D: Disk>(
-    (recovery, evidence, list): (&Recovery<D>, Evidence, &SegmentList),
+pub(super) fn finish(
+    (recovery, evidence, list): (&Recovery, Evidence, &SegmentList),
     mut survey: Survey,
     ending: Ending,
     notes: &mut Vec<String>,
@@ -115,8 +115,8 @@ pub(super) fn finish<D: Disk>(
     Ok(if is_emptied { Survey::default() } else { survey })
 }
 
-impl<'a, D: Disk> Rewriter<'a, D> {
-    fn new(recovery: &'a Recovery<D>, span: Span, reason: Reason, notes: &'a mut Vec<String>) -> Result<Self, Error> {
+impl<'a> Rewriter<'a> {
+    fn new(recovery: &'a Recovery, span: Span, reason: Reason, notes: &'a mut Vec<String>) -> Result<Self, Error> {
         let Recovery { disk, identity, config, now, .. } = recovery;
         let mut log = Log::create(disk.clone(), identity.clone(), config.clone(), *now);
         let contents = leftovers::clear(recovery.partition_dir(), &mut Vec::new())?;

@@ -35,8 +35,8 @@ pub struct Salvaged {
     pub neighbors: Neighbors,
 }
 
-pub struct Salvage<D: Disk = DynDisk> {
-    pub disk: D,
+pub struct Salvage {
+    pub disk: DynDisk,
     pub identity: Identity,
     pub start_offset: Offset,
     /// `start_offset` is from a checkpoint, and retention may have followed. Otherwise a missing first segment is damage.
@@ -48,7 +48,7 @@ pub struct Salvage<D: Disk = DynDisk> {
     pub wanted: Wanted,
 }
 
-impl<D: Disk> Salvage<D> {
+impl Salvage {
     pub fn run(self) -> Result<Salvaged, Error> {
         let list = self.list()?;
         let bases = |of: &str| -> Vec<Offset> {

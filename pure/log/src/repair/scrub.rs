@@ -7,7 +7,7 @@ use crate::segment::fingerprints::{FOREIGN, Head};
 use crate::segment::list::Digest;
 use crate::segment::{PartitionDir, log_path, txn_index};
 use crate::state::Generation;
-use crate::{Disk, DiskFile, DynDisk, Error, Log, Open, names};
+use crate::{DiskFile, DynDisk, Error, Log, Open, names};
 use std::sync::Arc;
 use types::Offset;
 
@@ -41,8 +41,8 @@ struct Version {
 }
 
 /// Verifies one piece of a segment.
-pub struct Scrub<D: Disk = DynDisk> {
-    pub disk: D,
+pub struct Scrub {
+    pub disk: DynDisk,
     cursor: ScrubCursor,
     version: Version,
     place: Place,
@@ -88,7 +88,7 @@ pub enum Progress {
     Damaged(Error),
 }
 
-impl<D: Disk> Scrub<D> {
+impl Scrub {
     #[must_use]
     pub fn run(self) -> Scrubbed {
         let mut place = self.place;
@@ -134,10 +134,10 @@ impl<D: Disk> Scrub<D> {
     }
 }
 
-impl<D: Disk> Log<D> {
+impl Log {
     /// The job for the piece at `cursor`; `None` at the end of the log. It reads no file.
     #[must_use]
-    pub fn scrub(&self, cursor: ScrubCursor) -> Option<Scrub<D>> {
+    pub fn scrub(&self, cursor: ScrubCursor) -> Option<Scrub> {
         let first = self.segment_of(cursor.offset);
         let at = (first..self.segments.len()).find(|at| self.segments[*at].bytes > 0 && cursor.offset < self.end)?;
         let (segment, version) = (&self.segments[at], self.version_of(at));

@@ -15,7 +15,9 @@ use crate::segment::fingerprints::FOREIGN;
 use crate::segment::list::{CHANGED, Digest};
 use crate::segment::scan::Found;
 use crate::segment::{gaps, log_path, order, rewritten};
-use crate::{Disk, DiskFile, Error, Evidence, Open, Recovery, SegmentList, Summary, Trust, has_legacy_messages, names};
+use crate::{
+    Disk, DiskFile, DynFile, Error, Evidence, Open, Recovery, SegmentList, Summary, Trust, has_legacy_messages, names,
+};
 use record::Header;
 use std::ops::Range;
 use types::{LeaderEpoch, Offset};
@@ -60,8 +62,8 @@ pub struct Survey {
 }
 
 impl Survey {
-    pub(super) fn take<D: Disk>(
-        recovery: &Recovery<D>,
+    pub(super) fn take(
+        recovery: &Recovery,
         (evidence, list): (Evidence, &SegmentList),
         epoch: Option<LeaderEpoch>,
         notes: &mut Vec<String>,
@@ -293,8 +295,8 @@ impl Survey {
     }
 }
 
-struct Surveyor<'a, D: Disk> {
-    recovery: &'a Recovery<D>,
+struct Surveyor<'a> {
+    recovery: &'a Recovery,
     audit: &'a Audit,
     contents: &'a Contents,
     /// No leader has had a higher epoch. An only replica has none, because a false alarm would cost it records.
@@ -306,7 +308,7 @@ struct Surveyor<'a, D: Disk> {
     notes: &'a mut Vec<String>,
 }
 
-impl<D: Disk> Surveyor<'_, D> {
+impl Surveyor<'_> {
     fn run(mut self) -> Result<(), Error> {
         let segments = &self.contents.segments;
         let deleted = segments.partition_point(|base| *base <= self.survey.start).saturating_sub(1);
@@ -430,7 +432,7 @@ impl<D: Disk> Surveyor<'_, D> {
     /// `after` is the end of the previous intact batch of `segment`, which `is_unbounded` if nothing says where it ends.
     fn doubt(
         &mut self,
-        walk: &mut Walk<'_, D::File>,
+        walk: &mut Walk<'_>,
         found: &Found,
         (segment, after): (Offset, Offset),
         is_unbounded: bool,
@@ -459,7 +461,7 @@ impl<D: Disk> Surveyor<'_, D> {
 
     /// Whether a batch begins an epoch that the checkpoint lacks, and most of the next batches return to an earlier one. The walk
     /// sees only the very next header, which may be illegible, raised too, or in the next segment.
-    fn is_epoch_outvoted(&self, walk: &mut Walk<'_, D::File>, header: &Header, segment: Offset) -> bool {
+    fn is_epoch_outvoted(&self, walk: &mut Walk<'_>, header: &Header, segment: Offset) -> bool {
         let (stored, epoch) = (&self.survey.stored_epochs.known.all, header.leader_epoch);
         let earlier = self.survey.epochs.latest().unwrap_or(LeaderEpoch(0))..epoch;
         if earlier.is_empty() || stored.at(header.base_offset) == Some(epoch) {
@@ -475,7 +477,7 @@ impl<D: Disk> Surveyor<'_, D> {
         later.iter().take(LOOKAHEAD).filter(|it| earlier.contains(it)).count() > LOOKAHEAD / 2
     }
 
-    fn open(&self, segment: Offset) -> Result<(D::File, u32), Error> {
+    fn open(&self, segment: Offset) -> Result<(DynFile, u32), Error> {
         let file = self.recovery.partition_dir().open(segment, names::LOG, Open::Read)?;
         let length = u32::try_from(file.length()?).unwrap_or(u32::MAX);
         Ok((file, length))
@@ -484,7 +486,7 @@ impl<D: Disk> Surveyor<'_, D> {
     /// Observes the facts for `offset_gap`. The parameters are those of `doubt`.
     fn judge_gap(
         &mut self,
-        walk: &mut Walk<'_, D::File>,
+        walk: &mut Walk<'_>,
         found: &Found,
         (segment, after): (Offset, Offset),
         is_unbounded: bool,
@@ -521,7 +523,7 @@ impl<D: Disk> Surveyor<'_, D> {
     }
 
     /// Remembers the last batch of a hole that ends here, unless that may be a truncated one which a lost write has brought back.
-    fn note_claimed(&mut self, walk: &mut Walk<'_, D::File>, segment: Offset) {
+    fn note_claimed(&mut self, walk: &mut Walk<'_>, segment: Offset) {
         let Some(bytes) = self.open_hole(segment).map(|hole| hole.bytes.clone()) else { return };
         let Claimed { last, crcs, .. } = walk.claimed(bytes);
         let is_current = |it: &Anchor| self.survey.stored_epochs.known.all.at(it.offset) <= Some(it.epoch);

@@ -7,12 +7,12 @@
 //! | A base offset or leader epoch does not fit the neighbors or the epoch checkpoint | that batch, or both if either may be wrong |
 //! | Every batch passes, but their digest is not the listed one | the whole segment |
 
-use crate::DiskFile;
 use crate::epochs::{Epochs, KnownEpochs};
 use crate::segment::fingerprints::Head;
 use crate::segment::list::Digest;
 use crate::segment::order;
 use crate::segment::scan::Found;
+use crate::{DiskFile, DynFile};
 use record::{HEADER_BYTES, Header};
 use std::collections::VecDeque;
 use std::ops::Range;
@@ -76,8 +76,8 @@ impl Claimed {
     }
 }
 
-pub(crate) struct Walk<'a, F> {
-    file: &'a F,
+pub(crate) struct Walk<'a> {
+    file: &'a DynFile,
     pub length: u32,
     /// No batch of the segment reaches this offset.
     limit: Offset,
@@ -88,13 +88,13 @@ pub(crate) struct Walk<'a, F> {
     buffer_at: u32,
 }
 
-impl<'a, F: DiskFile> Walk<'a, F> {
-    pub fn new((file, length): (&'a F, u32), limit: Offset, epochs: &'a Epochs, place: Place) -> Walk<'a, F> {
+impl<'a> Walk<'a> {
+    pub fn new((file, length): (&'a DynFile, u32), limit: Offset, epochs: &'a Epochs, place: Place) -> Walk<'a> {
         Walk { file, length, limit, epochs, expected: Digest::default(), place, buffer: Vec::new(), buffer_at: 0 }
     }
 
     /// A mismatch is reported as damage from position 0, which overrules the batches that were reported intact.
-    pub fn expecting(self, expected: Digest) -> Walk<'a, F> {
+    pub fn expecting(self, expected: Digest) -> Walk<'a> {
         Walk { expected, ..self }
     }
 
@@ -382,7 +382,7 @@ impl<'a, F: DiskFile> Walk<'a, F> {
 }
 
 /// Whether the disk returns `length` bytes of intact batches within `offsets`, which begin with those of `expected`.
-pub(crate) fn holds(file: &impl DiskFile, length: u32, offsets: Range<Offset>, expected: Digest) -> bool {
+pub(crate) fn holds(file: &DynFile, length: u32, offsets: Range<Offset>, expected: Digest) -> bool {
     let (epochs, mut digest) = (Epochs::default(), Digest::default());
     let mut walk = Walk::new((file, length), offsets.end, &epochs, Place::start_of(offsets.start));
     let mut has_begun = digest == expected;

@@ -1,7 +1,7 @@
 //! Reads complete batches from a segment file and verifies their checksums.
 
-use crate::DiskFile;
 use crate::segment::scan::Stop;
+use crate::{DiskFile, DynFile};
 use record::{Header, Invalid};
 use std::ops::Range;
 
@@ -10,8 +10,8 @@ const BUFFER_BYTES: usize = 1 << 20;
 const PART_BUFFER_BYTES: usize = 16 << 10;
 
 /// Iterates over the complete batches of a file and verifies each checksum.
-pub(crate) struct BatchReader<'a, F> {
-    file: &'a F,
+pub(crate) struct BatchReader<'a> {
+    file: &'a DynFile,
     at: u32,
     end: u32,
     buffer: Vec<u8>,
@@ -20,17 +20,17 @@ pub(crate) struct BatchReader<'a, F> {
     from: u32,
 }
 
-impl<'a, F: DiskFile> BatchReader<'a, F> {
-    pub(crate) fn new(file: &'a F, end: u32) -> BatchReader<'a, F> {
+impl<'a> BatchReader<'a> {
+    pub(crate) fn new(file: &'a DynFile, end: u32) -> BatchReader<'a> {
         BatchReader { file, at: 0, end, buffer: Vec::new(), buffer_bytes: BUFFER_BYTES, from: 0 }
     }
 
-    pub(crate) fn of_part(file: &'a F, at: u32, end: u32) -> BatchReader<'a, F> {
+    pub(crate) fn of_part(file: &'a DynFile, at: u32, end: u32) -> BatchReader<'a> {
         BatchReader { file, at, end, buffer: Vec::new(), buffer_bytes: PART_BUFFER_BYTES, from: at }
     }
 
     /// For a reader that stops after about `expected_bytes`.
-    pub(crate) fn resume(file: &'a F, positions: Range<u32>, expected_bytes: u64) -> BatchReader<'a, F> {
+    pub(crate) fn resume(file: &'a DynFile, positions: Range<u32>, expected_bytes: u64) -> BatchReader<'a> {
         let buffer_bytes = usize::try_from(expected_bytes).unwrap_or(usize::MAX).clamp(PART_BUFFER_BYTES, BUFFER_BYTES);
         BatchReader { buffer_bytes, ..BatchReader::of_part(file, positions.start, positions.end) }
     }

@@ -12,7 +12,7 @@ use super::scan::{Found, Scan};
 use crate::epochs::KnownEpochs;
 use crate::recovery::summary::add_to_digest;
 use crate::repair::walk::Walk;
-use crate::{Disk, DiskFile, Error, Log};
+use crate::{DynFile, Error, Log};
 use std::ops::Range;
 use types::{ErrorCode, Offset};
 
@@ -57,11 +57,7 @@ impl Finding {
     ///
     /// A batch with a wrong base offset seems to fit once the neighbor that contradicted it is damaged too. So no batch that was
     /// out of order may ever pass again, unless the sums show that its header is restored.
-    pub(crate) fn of<'a, F: DiskFile + 'a>(
-        walk: impl Fn() -> Walk<'a, F>,
-        epochs: &KnownEpochs,
-        earlier: Option<Finding>,
-    ) -> Finding {
+    pub(crate) fn of<'a>(walk: impl Fn() -> Walk<'a>, epochs: &KnownEpochs, earlier: Option<Finding>) -> Finding {
         if earlier == Some(Finding::Unlocated) {
             return Finding::Unlocated;
         }
@@ -93,7 +89,7 @@ impl Finding {
 }
 
 /// The `sums` and the `out_of_order` bytes of a [`Finding`], as the file shows them now.
-fn read_headers<'a, F: DiskFile + 'a>(walk: &impl Fn() -> Walk<'a, F>, damaged: &[Range<u32>]) -> ([u32; 3], [u32; 2]) {
+fn read_headers<'a>(walk: &impl Fn() -> Walk<'a>, damaged: &[Range<u32>]) -> ([u32; 3], [u32; 2]) {
     let (mut sums, mut out_of_order, mut after, mut reader) = ([0_u32; 3], NO_BYTES, Offset::ZERO, walk());
     for found @ Found { position, header } in walk().headers() {
         let fields = add_to_digest(0, &[position.into(), header.base_offset.0, header.leader_epoch.0.into()]);
@@ -125,13 +121,13 @@ fn contains(parts: &[Range<u32>], position: u32) -> bool {
     parts.get(parts.partition_point(|part| part.end <= position)).is_some_and(|part| part.contains(&position))
 }
 
-impl<F: DiskFile> Segment<F> {
+impl Segment {
     pub(crate) fn damaged(&self) -> &[DamagedRange] {
         self.damage.as_ref().map_or(&[], |damage| &damage.ranges)
     }
 
     /// The intact batches from `position` on.
-    pub(crate) fn scan<'a>(&'a self, file: &'a F, position: u32) -> Scan<'a, F> {
+    pub(crate) fn scan<'a>(&'a self, file: &'a DynFile, position: u32) -> Scan<'a> {
         Scan::new(file, position, self.bytes).skipping(self.damaged())
     }
 
@@ -141,7 +137,7 @@ impl<F: DiskFile> Segment<F> {
     }
 }
 
-impl<D: Disk> Log<D> {
+impl Log {
     /// The retained offsets that cannot be read, in ascending order. Adjacent ranges are merged. In a compacted log the
     /// deleted ones count too while their segment exists, because they keep it from being compacted.
     #[must_use]

@@ -4,7 +4,7 @@
 
 use crate::segment::scan::Found;
 use crate::segment::{PartitionDir, Segment};
-use crate::{Disk, DiskFile, Error, Log};
+use crate::{DiskFile, DynFile, Error, Log};
 use record::{HEADER_BYTES, Header};
 use types::Offset;
 
@@ -66,7 +66,7 @@ impl Head {
     }
 
     /// Reads only headers and markers. What is malformed stays unknown, and the other checks report it.
-    pub(crate) fn read(base: Offset, file: &impl DiskFile, length: u32) -> Result<Head, Error> {
+    pub(crate) fn read(base: Offset, file: &DynFile, length: u32) -> Result<Head, Error> {
         let mut failure = None;
         let head = Head::collect(base, |position| {
             let mut buffer = [0; MARKER_BYTES_MAX];
@@ -115,13 +115,9 @@ impl Head {
     }
 }
 
-impl<F: DiskFile> Segment<F> {
+impl Segment {
     /// Unknown if the file is unreadable, which the other checks report.
-    pub(crate) fn fingerprint_at<D: Disk<File = F>>(
-        &mut self,
-        dir: PartitionDir<'_, D>,
-        offset: Offset,
-    ) -> Fingerprint {
+    pub(crate) fn fingerprint_at(&mut self, dir: PartitionDir<'_>, offset: Offset) -> Fingerprint {
         match self.head() {
             head if offset == head.base => head.first,
             head if offset == head.markers_end => head.after_markers,
@@ -134,7 +130,7 @@ impl<F: DiskFile> Segment<F> {
     }
 }
 
-impl<D: Disk> Log<D> {
+impl Log {
     /// Verifies a segment before any of its records is copied, because the copy would have a fingerprint of its own.
     pub(crate) fn check_fingerprint(&mut self, at: usize) -> Result<(), Error> {
         let (known, length) = (self.segments[at].head(), self.segments[at].bytes);

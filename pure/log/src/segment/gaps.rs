@@ -7,14 +7,14 @@
 
 use crate::recovery::leftovers::Contents;
 use crate::segment::PartitionDir;
-use crate::{Disk, DiskFile, Error, Log, Open, names};
+use crate::{Disk, DiskFile, DynFile, Error, Log, Open, names};
 use std::ops::Range;
 use types::{Offset, Timestamp};
 
 const MARKER_BYTES_MAX: usize = 4096;
 
 /// Records that `segment` is complete although it ends below the base offset of the following segment, where `gap` ends.
-pub(crate) fn mark<D: Disk>(dir: PartitionDir<'_, D>, segment: &D::File, gap: Range<Offset>) -> Result<(), Error> {
+pub(crate) fn mark(dir: PartitionDir<'_>, segment: &DynFile, gap: Range<Offset>) -> Result<(), Error> {
     segment.sync().map_err(Error::Failed)?;
     let path = names::path(dir.path, gap.end, names::GAP);
     dir.disk.write_small(&path, format!("{}\n", gap.start).as_bytes(), true)?;
@@ -22,11 +22,7 @@ pub(crate) fn mark<D: Disk>(dir: PartitionDir<'_, D>, segment: &D::File, gap: Ra
 }
 
 /// Where the marked gap below the segment at `next` begins; 0 if the marker does not say, as those of earlier releases.
-pub(crate) fn marked_start<D: Disk>(
-    dir: PartitionDir<'_, D>,
-    contents: &Contents,
-    next: Offset,
-) -> Result<Option<Offset>, Error> {
+pub(crate) fn marked_start(dir: PartitionDir<'_>, contents: &Contents, next: Offset) -> Result<Option<Offset>, Error> {
     if !contents.gaps.contains(&next) {
         return Ok(None);
     }
@@ -35,7 +31,7 @@ pub(crate) fn marked_start<D: Disk>(
     Ok(Some(start.map_or(Offset::ZERO, Offset)))
 }
 
-impl<D: Disk> Log<D> {
+impl Log {
     /// Rolls a segment at `base`, above the log end offset, for a gap too wide for the 31-bit offsets of an index.
     pub(crate) fn roll_across_gap(&mut self, now: Timestamp, base: Offset) -> Result<(), Error> {
         let dir = Self::partition_dir(&self.disk, &self.identity);

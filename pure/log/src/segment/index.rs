@@ -1,7 +1,7 @@
 //! A segment's sparse offset index (8 bytes per entry) and time index (12 bytes), in Kafka's format. New entries are
 //! buffered and written periodically, so that an append touches only one file. Older entries are searched on disk.
 
-use crate::{DiskFile, DiskResult};
+use crate::{DiskFile, DiskResult, DynFile};
 use types::Timestamp;
 
 /// How many of the newest entries stay in memory after they are written.
@@ -159,7 +159,7 @@ impl<E: Entry> Index<E> {
     }
 
     /// Entry `number`, from memory or from the file.
-    pub(crate) fn get<F: DiskFile>(&self, file: Option<&F>, number: u32) -> DiskResult<Option<E>> {
+    pub(crate) fn get(&self, file: Option<&DynFile>, number: u32) -> DiskResult<Option<E>> {
         if number >= self.first {
             return Ok(self.recent.get((number - self.first) as usize).copied());
         }
@@ -177,9 +177,9 @@ impl<E: Entry> Index<E> {
 
     /// The number of leading entries that satisfy `holds`, and the last of them. The entries must be partitioned by
     /// `holds`. `file` is required if `needs_file` is true.
-    pub(crate) fn count_while<F: DiskFile>(
+    pub(crate) fn count_while(
         &self,
-        file: Option<&F>,
+        file: Option<&DynFile>,
         holds: impl Fn(&E) -> bool,
     ) -> DiskResult<(u32, Option<E>)> {
         if !self.needs_file(&holds) {

@@ -1,6 +1,6 @@
 //! Recognizes message formats 0 and 1, which Kafka wrote before 0.11.
 
-use crate::{DiskFile, DiskResult};
+use crate::{DiskFile, DiskResult, DynFile};
 use record::Crc32;
 use std::ops::Range;
 
@@ -15,7 +15,7 @@ const WINDOW_BYTES: usize = 64 << 10;
 /// Whether messages in format 0 or 1 begin at `position`, of which at least one is intact.
 ///
 /// The magic byte alone proves nothing: a power loss can zero it in a current batch.
-pub fn has_legacy_messages<F: DiskFile>(file: &F, mut position: u64) -> DiskResult<bool> {
+pub fn has_legacy_messages(file: &DynFile, mut position: u64) -> DiskResult<bool> {
     let length = file.length()?;
     let mut head = [0; MAGIC_AT + 1];
     while file.read_at(position, &mut head)? == head.len() {
@@ -34,7 +34,7 @@ pub fn has_legacy_messages<F: DiskFile>(file: &F, mut position: u64) -> DiskResu
     Ok(false)
 }
 
-fn checksum<F: DiskFile>(file: &F, range: Range<u64>) -> DiskResult<u32> {
+fn checksum(file: &DynFile, range: Range<u64>) -> DiskResult<u32> {
     let (mut crc, mut buffer) = (Crc32::default(), Vec::new());
     for at in range.clone().step_by(WINDOW_BYTES) {
         buffer.resize(usize::try_from(range.end - at).map_or(WINDOW_BYTES, |left| left.min(WINDOW_BYTES)), 0);

@@ -25,7 +25,7 @@ use super::fingerprints::{Fingerprint, Head};
 use crate::checkpoint::{HEX_FIELD_BYTES, push_hex_field};
 use crate::epochs::Epochs;
 use crate::recovery::summary::add_to_digest;
-use crate::{Disk, Error, Log};
+use crate::{Error, Log};
 use record::Header;
 use types::{LeaderEpoch, Offset, Timestamp};
 
@@ -270,7 +270,7 @@ impl SegmentList {
     }
 }
 
-impl<D: Disk> Log<D> {
+impl Log {
     /// Reads no file.
     #[must_use]
     pub fn segment_list(&self) -> SegmentList {

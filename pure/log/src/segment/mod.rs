@@ -12,7 +12,7 @@ pub(crate) mod rewritten;
 pub(crate) mod scan;
 pub(crate) mod txn_index;
 
-use crate::{Disk, DiskFile, Error, ErrorKind, FilePath, Open, names};
+use crate::{Disk, DiskFile, DynDisk, DynFile, Error, ErrorKind, FilePath, Open, names};
 use damage::Damage;
 use fingerprints::Head;
 use index::{Entry, Index, OffsetEntry, TimeEntry};
@@ -22,12 +22,12 @@ use scan::{Found, Scan, Stop};
 use types::{Instant, Offset, Timestamp};
 
 #[derive(Debug)]
-pub(crate) struct Segment<F> {
+pub(crate) struct Segment {
     pub base: Offset,
     /// Length of the `.log` file as far as it holds whole batches.
     pub bytes: u32,
     /// The `.log` file while it is open.
-    pub file: Option<F>,
+    pub file: Option<DynFile>,
     pub offsets: Index<OffsetEntry>,
     pub times: Index<TimeEntry>,
     /// Bytes appended since the last index entry.
@@ -61,21 +61,13 @@ pub(crate) struct Segment<F> {
 }
 
 /// A partition directory and its disk.
-#[derive(Debug)]
-pub(crate) struct PartitionDir<'a, D> {
-    pub disk: &'a D,
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct PartitionDir<'a> {
+    pub disk: &'a DynDisk,
     pub path: &'a str,
 }
 
-impl<D> Clone for PartitionDir<'_, D> {
-    fn clone(&self) -> Self {
-        *self
-    }
-}
-
-impl<D> Copy for PartitionDir<'_, D> {}
-
-impl<D: Disk> PartitionDir<'_, D> {
+impl PartitionDir<'_> {
     /// The full path of a file of the segment at `base`.
     pub(crate) fn describe(self, base: Offset, suffix: &str) -> FilePath {
         FilePath::of_segment(base, self.disk.describe(&names::path(self.path, base, suffix)))
@@ -87,7 +79,7 @@ impl<D: Disk> PartitionDir<'_, D> {
     }
 
     /// Opens a file that the segment at `base` must have, so that its absence is damage to that segment.
-    pub(crate) fn open(self, base: Offset, suffix: &str, how: Open) -> Result<D::File, Error> {
+    pub(crate) fn open(self, base: Offset, suffix: &str, how: Open) -> Result<DynFile, Error> {
         self.disk.open(&names::path(self.path, base, suffix), how).map_err(|error| match error.kind {
             ErrorKind::NotFound => {
                 Error::Corrupt { path: self.describe(base, suffix), position: 0, why: "the file is missing".to_owned() }
@@ -97,8 +89,8 @@ impl<D: Disk> PartitionDir<'_, D> {
     }
 }
 
-impl<F> Segment<F> {
-    pub(crate) fn new(base: Offset, now: Timestamp) -> Segment<F> {
+impl Segment {
+    pub(crate) fn new(base: Offset, now: Timestamp) -> Segment {
         Segment {
             base,
             bytes: 0,
@@ -162,16 +154,14 @@ impl<F> Segment<F> {
             self.times.push(TimeEntry { timestamp: self.max_timestamp, relative });
         }
     }
-}
 
-impl<F: DiskFile> Segment<F> {
     /// The time from which the segment's age counts: its largest timestamp, or without one its last change.
     pub(crate) fn newest_time(&self) -> Timestamp {
         if self.max_timestamp >= Timestamp(0) { self.max_timestamp } else { self.changed }
     }
 
     /// Opens the `.log` file unless it is open. `Open::Create` creates it if it does not exist.
-    pub(crate) fn open<D: Disk<File = F>>(&mut self, dir: PartitionDir<'_, D>, how: Open) -> Result<&F, Error> {
+    pub(crate) fn open(&mut self, dir: PartitionDir<'_>, how: Open) -> Result<&DynFile, Error> {
         if self.file.is_none() {
             self.file = Some(dir.open(self.base, names::LOG, how)?);
         }
@@ -179,7 +169,7 @@ impl<F: DiskFile> Segment<F> {
     }
 
     /// Takes what the start of the file tells. Returns false if no batch begins there.
-    pub(crate) fn read_head(&mut self, file: &F, length: u32) -> bool {
+    pub(crate) fn read_head(&mut self, file: &DynFile, length: u32) -> bool {
         let Ok(Some(first)) = Scan::new(file, 0, length).next() else { return false };
         self.first_timestamp = first.header.max_timestamp;
         self.head.note(0, &first.header);
@@ -192,7 +182,7 @@ impl<F: DiskFile> Segment<F> {
     }
 
     /// Writes the index entries that are only in memory.
-    pub(crate) fn write_indexes<D: Disk<File = F>>(&mut self, dir: PartitionDir<'_, D>) -> Result<(), Error> {
+    pub(crate) fn write_indexes(&mut self, dir: PartitionDir<'_>) -> Result<(), Error> {
         if self.times.written() == 0 && !self.times.is_written() && self.offsets.is_written() {
             // Kafka's tools read both indexes together, so a time index needs an offset index, even an empty one.
             dir.disk.open(&names::path(dir.path, self.base, names::INDEX), Open::Create)?;
@@ -203,7 +193,7 @@ impl<F: DiskFile> Segment<F> {
     }
 
     /// Removes the index entries at or above `end`, after the file was truncated to that offset.
-    pub(crate) fn trim<D: Disk<File = F>>(&mut self, dir: PartitionDir<'_, D>, end: Offset) -> Result<(), Error> {
+    pub(crate) fn trim(&mut self, dir: PartitionDir<'_>, end: Offset) -> Result<(), Error> {
         self.head.truncate(end);
         let (base, bytes) = (self.base, self.bytes);
         let below = |relative: u32| base.plus(i64::from(relative)) < end;
@@ -221,18 +211,14 @@ impl<F: DiskFile> Segment<F> {
     }
 
     /// The first batch that ends at or after `offset`.
-    pub(crate) fn find<D: Disk<File = F>>(
-        &mut self,
-        dir: PartitionDir<'_, D>,
-        offset: Offset,
-    ) -> Result<Option<Found>, Error> {
+    pub(crate) fn find(&mut self, dir: PartitionDir<'_>, offset: Offset) -> Result<Option<Found>, Error> {
         Ok(self.find_with_predecessor(dir, offset)?.map(|(found, _)| found))
     }
 
     /// Also returns where the previous batch or the segment's base offset says that the batch begins, unless the index names it.
-    pub(crate) fn find_with_predecessor<D: Disk<File = F>>(
+    pub(crate) fn find_with_predecessor(
         &mut self,
-        dir: PartitionDir<'_, D>,
+        dir: PartitionDir<'_>,
         offset: Offset,
     ) -> Result<Option<(Found, Option<Offset>)>, Error> {
         if self.bytes == 0 {
@@ -254,33 +240,33 @@ impl<F: DiskFile> Segment<F> {
     }
 
     /// The last entry of the offset index that satisfies `holds`.
-    pub(crate) fn floor_offset<D: Disk<File = F>>(
+    pub(crate) fn floor_offset(
         &self,
-        dir: PartitionDir<'_, D>,
+        dir: PartitionDir<'_>,
         holds: impl Fn(&OffsetEntry) -> bool,
     ) -> Result<Option<OffsetEntry>, Error> {
         floor(&self.offsets, dir, self.base, names::INDEX, holds)
     }
 
     /// The last entry of the time index that satisfies `holds`.
-    pub(crate) fn floor_time<D: Disk<File = F>>(
+    pub(crate) fn floor_time(
         &self,
-        dir: PartitionDir<'_, D>,
+        dir: PartitionDir<'_>,
         holds: impl Fn(&TimeEntry) -> bool,
     ) -> Result<Option<TimeEntry>, Error> {
         floor(&self.times, dir, self.base, names::TIMEINDEX, holds)
     }
 }
 
-pub(crate) fn log_path<D: Disk>(dir: PartitionDir<'_, D>, base: Offset) -> FilePath {
+pub(crate) fn log_path(dir: PartitionDir<'_>, base: Offset) -> FilePath {
     dir.describe(base, names::LOG)
 }
 
 /// The first batch of a scan that begins at an index entry, if there is one. A damaged entry could skip records.
-pub(crate) fn first_batch<D: Disk>(
-    dir: PartitionDir<'_, D>,
+pub(crate) fn first_batch(
+    dir: PartitionDir<'_>,
     base: Offset,
-    scan: &mut Scan<'_, D::File>,
+    scan: &mut Scan<'_>,
     entry: Option<OffsetEntry>,
 ) -> Result<Option<Found>, Error> {
     let Some(entry) = entry else { return scan.next().map_err(|stop| stop.into_error(|| log_path(dir, base))) };
@@ -301,9 +287,9 @@ pub(crate) fn first_batch<D: Disk>(
     Err(dir.corrupt(base, entry.position, why))
 }
 
-fn floor<D: Disk, E: Entry>(
+fn floor<E: Entry>(
     index: &Index<E>,
-    dir: PartitionDir<'_, D>,
+    dir: PartitionDir<'_>,
     base: Offset,
     suffix: &str,
     holds: impl Fn(&E) -> bool,
@@ -315,9 +301,9 @@ fn floor<D: Disk, E: Entry>(
     Ok(index.count_while(file.as_ref(), holds)?.1)
 }
 
-fn trim_index<D: Disk, E: Entry>(
+fn trim_index<E: Entry>(
     index: &mut Index<E>,
-    dir: PartitionDir<'_, D>,
+    dir: PartitionDir<'_>,
     base: Offset,
     suffix: &str,
     holds: impl Fn(&E) -> bool,
@@ -332,12 +318,7 @@ fn trim_index<D: Disk, E: Entry>(
     Ok(())
 }
 
-fn write_index<D: Disk, E: Entry>(
-    index: &mut Index<E>,
-    dir: PartitionDir<'_, D>,
-    base: Offset,
-    suffix: &str,
-) -> Result<(), Error> {
+fn write_index<E: Entry>(index: &mut Index<E>, dir: PartitionDir<'_>, base: Offset, suffix: &str) -> Result<(), Error> {
     if index.is_written() {
         return Ok(());
     }

@@ -18,12 +18,7 @@ fn fields(list: &SegmentList, base: Offset, bytes: u32) -> [u64; 3] {
 }
 
 /// Call it after a change in place, or while a new file has its temporary name. If a crash leaves that, recovery removes both.
-pub(crate) fn mark<D: Disk>(
-    dir: PartitionDir<'_, D>,
-    list: &SegmentList,
-    base: Offset,
-    bytes: u32,
-) -> Result<(), Error> {
+pub(crate) fn mark(dir: PartitionDir<'_>, list: &SegmentList, base: Offset, bytes: u32) -> Result<(), Error> {
     let content = fields(list, base, bytes).map(u64::to_be_bytes);
     dir.disk.sync_folder(dir.path)?;
     dir.disk.write_small(&names::path(dir.path, base, names::REWRITTEN), content.as_flattened(), true)?;
@@ -31,11 +26,7 @@ pub(crate) fn mark<D: Disk>(
 }
 
 /// Removes the markers that `list` is newer than.
-pub(crate) fn expire<D: Disk>(
-    dir: PartitionDir<'_, D>,
-    contents: &mut Contents,
-    list: &SegmentList,
-) -> Result<(), Error> {
+pub(crate) fn expire(dir: PartitionDir<'_>, contents: &mut Contents, list: &SegmentList) -> Result<(), Error> {
     // No list is stored before the loss has been accepted.
     if contents.accepts_loss || list.0.is_empty() {
         return Ok(());
@@ -51,12 +42,7 @@ pub(crate) fn expire<D: Disk>(
     Ok(())
 }
 
-fn is_newer<D: Disk>(
-    dir: PartitionDir<'_, D>,
-    list: &SegmentList,
-    base: Offset,
-    marked: [u64; 3],
-) -> Result<bool, Error> {
+fn is_newer(dir: PartitionDir<'_>, list: &SegmentList, base: Offset, marked: [u64; 3]) -> Result<bool, Error> {
     let path = names::path(dir.path, base, names::LOG);
     let Some(listed) = list.get(base).filter(|_| dir.disk.exists(&path)) else { return Ok(true) };
     let ([old_end, old_digest, new_bytes], [end, digest, bytes]) =
@@ -69,7 +55,7 @@ fn is_newer<D: Disk>(
 }
 
 /// Forgets what `list` says about the rewritten segments, and about the missing ones whose offsets they have taken over.
-pub(crate) fn amend<D: Disk>(dir: PartitionDir<'_, D>, contents: &Contents, list: &mut SegmentList) {
+pub(crate) fn amend(dir: PartitionDir<'_>, contents: &Contents, list: &mut SegmentList) {
     for base in contents.rewritten.iter().filter(|base| contents.segments.binary_search(base).is_ok()) {
         let end = leftovers::end_offset(dir, *base, names::LOG).unwrap_or(*base);
         let own =

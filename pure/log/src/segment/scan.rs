@@ -1,7 +1,7 @@
 //! Walks the batch headers of a segment file without reading the bodies.
 
 use super::damage::DamagedRange;
-use crate::{DiskFile, Error, FilePath};
+use crate::{DiskFile, DynFile, Error, FilePath};
 use record::{HEADER_BYTES, Header, Invalid};
 
 /// The read size for small batches.
@@ -44,8 +44,8 @@ impl Stop {
     }
 }
 
-pub(crate) struct Scan<'a, F> {
-    file: &'a F,
+pub(crate) struct Scan<'a> {
+    file: &'a DynFile,
     at: u32,
     end: u32,
     buffer: Vec<u8>,
@@ -54,13 +54,13 @@ pub(crate) struct Scan<'a, F> {
     damaged: &'a [DamagedRange],
 }
 
-impl<'a, F: DiskFile> Scan<'a, F> {
+impl<'a> Scan<'a> {
     /// The batches of `file` from position `at`, where one begins, to `end`.
-    pub(crate) fn new(file: &'a F, at: u32, end: u32) -> Scan<'a, F> {
+    pub(crate) fn new(file: &'a DynFile, at: u32, end: u32) -> Scan<'a> {
         Scan { file, at, end, buffer: Vec::new(), buffer_at: at, last_bytes: 0, damaged: &[] }
     }
 
-    pub(crate) fn skipping(self, damaged: &'a [DamagedRange]) -> Scan<'a, F> {
+    pub(crate) fn skipping(self, damaged: &'a [DamagedRange]) -> Scan<'a> {
         Scan { damaged, ..self }
     }
 

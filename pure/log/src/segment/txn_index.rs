@@ -6,7 +6,7 @@ use crate::producers::{Completed, Producers};
 use crate::recovery::summary::add_to_digest;
 use crate::repair::walk::reach;
 use crate::segment::PartitionDir;
-use crate::{Disk, DiskFile, Error, FileRange, Log, Open, names};
+use crate::{Disk, DiskFile, DynFile, Error, FileRange, Log, Open, names};
 use types::{Offset, ProducerId};
 
 const VERSION: i16 = 0;
@@ -82,7 +82,7 @@ pub(crate) fn begins_with(entries: &[Aborted], expected: u32) -> bool {
 }
 
 /// The entries of a segment's `.txnindex` up to the first invalid one, and whether there is such an entry.
-pub(crate) fn read_all<D: Disk>(dir: PartitionDir<'_, D>, base: Offset) -> Result<(Vec<Aborted>, bool), Error> {
+pub(crate) fn read_all(dir: PartitionDir<'_>, base: Offset) -> Result<(Vec<Aborted>, bool), Error> {
     let path = names::path(dir.path, base, names::TXNINDEX);
     let bytes = if_exists(dir.disk.read_small(&path, BYTES_MAX))?.unwrap_or_default();
     let mut entries: Vec<Aborted> =
@@ -99,14 +99,14 @@ pub(crate) fn read_all<D: Disk>(dir: PartitionDir<'_, D>, base: Offset) -> Resul
 }
 
 /// The offset after a segment's last abort marker whose transaction began below `offset`; at least `offset`.
-pub(crate) fn end_of_aborts<D: Disk>(dir: PartitionDir<'_, D>, base: Offset, offset: Offset) -> Result<Offset, Error> {
+pub(crate) fn end_of_aborts(dir: PartitionDir<'_>, base: Offset, offset: Offset) -> Result<Offset, Error> {
     let (entries, _) = read_all(dir, base)?;
     let begun = entries.iter().filter(|it| it.first_offset < offset && it.last_offset < reach(base));
     Ok(begun.map(|it| it.last_offset.next()).fold(offset, Offset::max))
 }
 
 /// The entries of a segment's `.txnindex`, without those that a power loss has zeroed; empty if the segment has been removed.
-fn read<D: Disk>(dir: PartitionDir<'_, D>, base: Offset) -> Result<Vec<Aborted>, Error> {
+fn read(dir: PartitionDir<'_>, base: Offset) -> Result<Vec<Aborted>, Error> {
     let index = match IndexFile::open(dir, base) {
         Err(Error::Corrupt { .. }) if !dir.disk.exists(&names::path(dir.path, base, names::LOG)) => {
             return Ok(Vec::new());
@@ -121,11 +121,7 @@ fn read<D: Disk>(dir: PartitionDir<'_, D>, base: Offset) -> Result<Vec<Aborted>,
 }
 
 /// As `read`, for a use that cannot be undone. `expected` is the digest of the entries that the log has written; later ones may follow.
-pub(crate) fn read_verified<D: Disk>(
-    dir: PartitionDir<'_, D>,
-    base: Offset,
-    expected: u32,
-) -> Result<Vec<Aborted>, Error> {
+pub(crate) fn read_verified(dir: PartitionDir<'_>, base: Offset, expected: u32) -> Result<Vec<Aborted>, Error> {
     let entries = read(dir, base)?;
     if begins_with(&entries, expected) || !dir.disk.exists(&names::path(dir.path, base, names::LOG)) {
         return Ok(entries);
@@ -135,7 +131,7 @@ pub(crate) fn read_verified<D: Disk>(
 }
 
 /// Replaces a segment's `.txnindex`; without entries there is none.
-pub(crate) fn write<D: Disk>(dir: PartitionDir<'_, D>, base: Offset, entries: &[Aborted]) -> Result<(), Error> {
+pub(crate) fn write(dir: PartitionDir<'_>, base: Offset, entries: &[Aborted]) -> Result<(), Error> {
     let path = names::path(dir.path, base, names::TXNINDEX);
     if entries.is_empty() {
         return Ok(dir.disk.remove(&path)?);
@@ -156,7 +152,7 @@ impl Completed {
     }
 }
 
-impl<D: Disk> Log<D> {
+impl Log {
     /// Adds a completed transaction to the active segment's transaction index, if it was aborted.
     pub(crate) fn note_completed(&mut self, completed: &Completed) -> Result<(), Error> {
         let Some(entry) = completed.aborted(&self.producers) else { return Ok(()) };
@@ -210,7 +206,7 @@ impl<D: Disk> Log<D> {
     }
 
     /// The aborted transactions that overlap `piece`, the result of a read at offset `from`.
-    pub fn aborted_in(&mut self, from: Offset, piece: &FileRange<D::File>) -> Result<Vec<(ProducerId, Offset)>, Error> {
+    pub fn aborted_in(&mut self, from: Offset, piece: &FileRange) -> Result<Vec<(ProducerId, Offset)>, Error> {
         if self.is_remote(from) {
             return self.cached_chunk(from)?.aborted_in(from, piece);
         }
@@ -235,15 +231,15 @@ impl<D: Disk> Log<D> {
 }
 
 /// A `.txnindex` that is read in blocks, so that a fetch does not pay for the whole file.
-struct IndexFile<'a, D: Disk> {
-    dir: PartitionDir<'a, D>,
+struct IndexFile<'a> {
+    dir: PartitionDir<'a>,
     base: Offset,
-    file: D::File,
+    file: DynFile,
     bytes: u64,
 }
 
-impl<'a, D: Disk> IndexFile<'a, D> {
-    fn open(dir: PartitionDir<'a, D>, base: Offset) -> Result<IndexFile<'a, D>, Error> {
+impl<'a> IndexFile<'a> {
+    fn open(dir: PartitionDir<'a>, base: Offset) -> Result<IndexFile<'a>, Error> {
         let file = dir.open(base, names::TXNINDEX, Open::Read)?;
         let bytes = file.length()?;
         if bytes > BYTES_MAX as u64 {

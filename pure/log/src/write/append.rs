@@ -1,7 +1,7 @@
 //! Leader appends: validates producer state, assigns offsets, rolls the segment if needed and writes once.
 
 use crate::producers::{Verdict, read_marker};
-use crate::{Disk, DiskError, DiskFile, Error, ErrorKind, Log, Open, Reason, Span};
+use crate::{Disk, DiskError, DiskFile, DynFile, Error, ErrorKind, Log, Open, Reason, Span};
 use record::{Batch, EndTransaction, Header};
 use std::hash::Hasher;
 use types::{ErrorCode, LeaderEpoch, Now, Offset, Timestamp};
@@ -41,7 +41,7 @@ pub(crate) struct Incoming {
 /// Offsets of one segment are stored relative to its base in 31 bits.
 pub(crate) const RELATIVE_MAX: i64 = i32::MAX as i64;
 
-impl<D: Disk> Log<D> {
+impl Log {
     /// Assigns the next offsets and `epoch` to validated batches and appends them in one write.
     pub fn append(
         &mut self,
@@ -281,7 +281,7 @@ impl<D: Disk> Log<D> {
 }
 
 /// Truncates the remains of a failed write. If that also fails, the end of the file is unknown and the error is fatal.
-fn undo<F: DiskFile>(file: &F, position: u32, error: DiskError) -> Error {
+fn undo(file: &DynFile, position: u32, error: DiskError) -> Error {
     match file.truncate(u64::from(position)) {
         Ok(()) if error.kind == ErrorKind::Full => Error::Full(error),
         Ok(()) => Error::Failed(error),

@@ -2,7 +2,7 @@
 
 use crate::producers::read_marker;
 use crate::write::append::{Incoming, RELATIVE_MAX};
-use crate::{Arrival, Disk, Error, Log, Reason, Span};
+use crate::{Arrival, Error, Log, Reason, Span};
 use record::{Batches, Header, Invalid};
 use std::ops::Range;
 use types::{ErrorCode, LeaderEpoch, Now, Offset, Timestamp};
@@ -13,7 +13,7 @@ struct Piece {
     range: Range<usize>,
 }
 
-impl<D: Disk> Log<D> {
+impl Log {
     /// Appends complete batches unchanged, with one write per segment, and returns the number of bytes appended. A
     /// partial batch at the end is ignored. Offsets may have gaps, which compaction leaves, but must not decrease.
     /// `arrivals` are the steps that the source of the batches has for them.

@@ -1,13 +1,13 @@
 //! The future log of a replica that is moving between log directories. It tracks the current log and then replaces it.
 
 use crate::producers::producer_snapshot;
-use crate::{Disk, Error, Log, Reason, Resume, Span};
+use crate::{Error, Log, Reason, Resume, Span};
 use types::Now;
 
-impl<D: Disk> Log<D> {
+impl Log {
     /// Truncates to where this log diverges from `original`, by the largest common epoch, as a follower does (KIP-279).
     /// Also adopts its log start offset.
-    pub fn agree_with(&mut self, now: Now, original: &Log<D>) -> Result<(), Error> {
+    pub fn agree_with(&mut self, now: Now, original: &Log) -> Result<(), Error> {
         while let Some(epoch) = self.latest_epoch() {
             match original.epoch_end_offset(epoch) {
                 Some((known, end)) if known == epoch && end >= self.end => break,
@@ -41,7 +41,7 @@ impl<D: Disk> Log<D> {
     }
 
     /// Empties this log, so that it copies all of `original`.
-    pub fn restart_like(&mut self, now: Now, original: &Log<D>) -> Result<(), Error> {
+    pub fn restart_like(&mut self, now: Now, original: &Log) -> Result<(), Error> {
         if !original.has_remote_records() {
             return self.discard(now, Span::All { restart_at: original.start }, Reason::Move);
         }
@@ -53,7 +53,7 @@ impl<D: Disk> Log<D> {
 
     /// Replaces `original`, once this log has all its records and has been renamed to `directory`. The producer state
     /// may stem from records that are deleted by now, so it is taken from `original`.
-    pub fn take_over(&mut self, original: &Log<D>, directory: &str) {
+    pub fn take_over(&mut self, original: &Log, directory: &str) {
         self.identity.folder = directory.into();
         self.durability.directory_synced();
         self.gate.inherit(&original.gate);

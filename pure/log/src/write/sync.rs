@@ -4,14 +4,14 @@ use crate::arrivals::file::Unwritten;
 use crate::disk::if_exists;
 use crate::producers::snapshot_files::Staged;
 use crate::state::{Frozen, Generation};
-use crate::{Disk, DiskError, DiskFile, Error, ErrorKind, Log, Open, names};
+use crate::{Disk, DiskError, DiskFile, DynDisk, DynFile, Error, ErrorKind, Log, Open, names};
 use std::sync::Arc;
 use types::Offset;
 
 /// Makes everything that was appended before its creation durable. Blocks on the disk.
-pub struct SyncJob<D: Disk = crate::DynDisk> {
-    pub(crate) disk: D,
-    files: Vec<D::File>,
+pub struct SyncJob {
+    pub(crate) disk: DynDisk,
+    files: Vec<DynFile>,
     /// Files that are not open; one that does not exist needs no sync.
     paths: Vec<String>,
     directories: Vec<String>,
@@ -47,7 +47,7 @@ impl Synced {
     }
 }
 
-impl<D: Disk> SyncJob<D> {
+impl SyncJob {
     #[must_use]
     pub fn run(self) -> Synced {
         let SyncJob { up_to, cleaned_to, deleted_to, generation, .. } = self;
@@ -76,14 +76,14 @@ impl<D: Disk> SyncJob<D> {
     }
 }
 
-impl<D: Disk> Log<D> {
+impl Log {
     /// Creates a job that syncs up to the current log end offset.
-    pub fn start_sync(&mut self) -> SyncJob<D> {
+    pub fn start_sync(&mut self) -> SyncJob {
         self.sync_from(true)
     }
 
     /// Creates a job that syncs the sealed segments.
-    pub fn start_sealed_sync(&mut self) -> SyncJob<D> {
+    pub fn start_sealed_sync(&mut self) -> SyncJob {
         self.sync_from(false)
     }
 
@@ -93,7 +93,7 @@ impl<D: Disk> Log<D> {
         self.durability.is_sealed_pending()
     }
 
-    fn sync_from(&mut self, with_active: bool) -> SyncJob<D> {
+    fn sync_from(&mut self, with_active: bool) -> SyncJob {
         let mut job = SyncJob {
             disk: self.disk.clone(),
             files: Vec::new(),

@@ -2,9 +2,10 @@
 
 #![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
 
+use crate::memory_disk;
 use log::{
-    Cleanup, Config, Disk, DiskFile, Evidence, Fault, Identity, Log, MemoryDisk, Operation, Origin, Range, Reason,
-    Recovery, Span, Trust,
+    Cleanup, Config, Disk, DiskFile, DynDisk, Evidence, Fault, Identity, Log, MemoryDisk, Operation, Origin, Range,
+    Reason, Recovery, Span, Trust,
 };
 use record::{Batches, Builder, Rules, Template};
 use std::sync::Arc;
@@ -30,14 +31,14 @@ enum Stop {
 }
 
 struct Subject {
-    log: Log<MemoryDisk>,
+    log: Log,
     now: i64,
 }
 
 impl Subject {
     fn new(config: Config, now: i64) -> Subject {
         let identity = Identity { folder: "t-0".into(), topic: Uuid([1; 16]) };
-        Subject { log: Log::create(MemoryDisk::new(1), identity, Arc::new(config), at(now)), now }
+        Subject { log: Log::create(DynDisk::new(&MemoryDisk::new(1)), identity, Arc::new(config), at(now)), now }
     }
 
     /// One record that is dated eight days ago.
@@ -53,7 +54,7 @@ impl Subject {
             builder.append(at(*time).wall, Some(key.as_bytes()), value.map(str::as_bytes), &[]);
         }
         let mut batches = record::validate(builder.finish(), &Rules::default()).unwrap();
-        self.log.disk().set_time(at(self.now).wall);
+        memory_disk(&self.log).set_time(at(self.now).wall);
         self.log.append(at(self.now), &mut batches, LeaderEpoch(1), Origin::Client).unwrap();
         self.log.set_high_watermark(self.log.end_offset());
     }
@@ -65,7 +66,14 @@ impl Subject {
 
     fn fail_writes(&self, kind: log::ErrorKind, times: u32) {
         let path = FILE.to_owned();
-        self.log.disk().inject(Fault { operation: Operation::Change, path, kind, after: 0, times, torn_bytes: 0 });
+        memory_disk(&self.log).inject(Fault {
+            operation: Operation::Change,
+            path,
+            kind,
+            after: 0,
+            times,
+            torn_bytes: 0,
+        });
     }
 
     fn wait_until(&mut self, now: i64) {
@@ -94,14 +102,14 @@ impl Subject {
             Stop::PowerLoss => Trust::PowerLost,
         };
         let (disk, identity, config) =
-            (self.log.disk().clone(), self.log.identity().clone(), self.log.config().clone());
+            (memory_disk(&self.log).clone(), self.log.identity().clone(), self.log.config().clone());
         let (recovery_point, start_offset) = (self.log.synced_offset(), self.log.start_offset());
         drop(self);
         if trust == Trust::PowerLost {
             disk.lose_power();
         }
         let recovery = Recovery {
-            disk,
+            disk: DynDisk::new(&disk),
             identity,
             config,
             now: at(now),
@@ -126,7 +134,7 @@ impl Subject {
     /// A new replica that has fetched all records.
     fn copy(&mut self, now: i64) -> Subject {
         let mut copy = Subject::new(Config::clone(self.log.config()), now);
-        copy.log.disk().set_time(at(now).wall);
+        memory_disk(&copy.log).set_time(at(now).wall);
         while copy.log.end_offset() < self.log.end_offset() {
             let from = copy.log.end_offset();
             let records = self.read(from);
@@ -143,7 +151,7 @@ impl Subject {
 
 /// Changes the modification time of the first segment, as `cp -r` does.
 fn touch(subject: &Subject, now: i64) {
-    let (disk, path) = (subject.log.disk(), "t-0/00000000000000000000.log");
+    let (disk, path) = (memory_disk(&subject.log), "t-0/00000000000000000000.log");
     disk.set_time(at(now).wall);
     disk.open(path, log::Open::Write).unwrap().write_at(0, &[&disk.read_small(path, 1000).unwrap()]).unwrap();
 }
@@ -186,7 +194,7 @@ fn a_log_without_arrivals_ages_by_its_timestamps() {
 fn a_damaged_file_keeps_the_records_and_is_replaced() {
     let mut subject = Subject::backfilled();
     subject.sync();
-    subject.log.disk().rot(FILE, 20, 1);
+    memory_disk(&subject.log).rot(FILE, 20, 1);
     let mut subject = subject.restart(Stop::Clean, DAY);
     assert!(subject.log.has_sealed_unsynced());
     subject.sync();
@@ -215,7 +223,7 @@ fn a_backfill_survives_a_restart_while_the_file_cannot_be_written() {
         subject.fail_writes(log::ErrorKind::Full, u32::MAX);
         subject.sync();
         let mut subject = subject.restart(stop, DAY);
-        subject.log.disk().clear_faults();
+        memory_disk(&subject.log).clear_faults();
         subject.sync();
         assert!(subject.log.disk().exists(FILE) && !subject.log.disk().exists(MARKER));
         assert_eq!(subject.expiry_hour(), 7 * 24);

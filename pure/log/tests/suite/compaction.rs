@@ -3,7 +3,7 @@
 #![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 use log::{
-    CleanProgress, Cleanup, Compaction, Config, Disk, DiskFile, ErrorKind, Fault, Identity, Job, JobDone, Log,
+    CleanProgress, Cleanup, Compaction, Config, Disk, DiskFile, DynDisk, ErrorKind, Fault, Identity, Job, JobDone, Log,
     MemoryDisk, Operation, Origin, Range, Recovery, Trust,
 };
 use proptest::prelude::*;
@@ -47,7 +47,7 @@ type Table = BTreeMap<u8, Latest>;
 
 struct World {
     disk: MemoryDisk,
-    log: Log<MemoryDisk>,
+    log: Log,
     /// The latest committed record of each key.
     table: Table,
     pending: [Vec<(u8, Latest)>; 3],
@@ -77,7 +77,7 @@ fn identity() -> Identity {
 impl World {
     fn new(seed: u64) -> World {
         let disk = MemoryDisk::new(seed);
-        let log = Log::create(disk.clone(), identity(), config(), Now::default());
+        let log = Log::create(DynDisk::new(&disk), identity(), config(), Now::default());
         World {
             disk,
             log,
@@ -198,7 +198,7 @@ impl World {
     }
 
     /// Suspends the compaction after every batch.
-    fn clean_in_steps(&self, mut compaction: Box<Compaction<MemoryDisk>>) -> JobDone {
+    fn clean_in_steps(&self, mut compaction: Box<Compaction>) -> JobDone {
         loop {
             match self.log.resume_cleaning(compaction).unwrap().step(1).0 {
                 CleanProgress::Suspended(next) => compaction = next,
@@ -209,7 +209,7 @@ impl World {
 
     fn recover(&mut self, trust: Trust) {
         let recovery = Recovery {
-            disk: self.disk.clone(),
+            disk: DynDisk::new(&self.disk),
             identity: identity(),
             config: config(),
             now: self.now(),

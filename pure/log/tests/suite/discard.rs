@@ -2,8 +2,9 @@
 
 #![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
 
+use crate::memory_disk;
 use expect_test::expect;
-use log::{Cleanup, Config, Disk, Error, Identity, Log, MemoryDisk, Origin, Reason, Span};
+use log::{Cleanup, Config, Disk, DynDisk, Error, Identity, Log, MemoryDisk, Origin, Reason, Span};
 use record::{Batches, Builder, Rules, Template};
 use std::fmt::Write;
 use std::sync::Arc;
@@ -19,15 +20,15 @@ fn config() -> Config {
 }
 
 /// Ten records with the same key, of which six are committed.
-fn log(config: Config) -> Log<MemoryDisk> {
+fn log(config: Config) -> Log {
     let identity = Identity { folder: "t-0".into(), topic: Uuid([1; 16]) };
-    let mut log = Log::create(MemoryDisk::new(1), identity, Arc::new(config), at(0));
+    let mut log = Log::create(DynDisk::new(&MemoryDisk::new(1)), identity, Arc::new(config), at(0));
     append(&mut log, 10, 100);
     log.set_high_watermark(Offset(6));
     log
 }
 
-fn append(log: &mut Log<MemoryDisk>, count: usize, bytes: usize) {
+fn append(log: &mut Log, count: usize, bytes: usize) {
     for _ in 0..count {
         let mut builder = Builder::new(Template::default());
         builder.append(Timestamp(1), Some(b"k"), Some(&vec![b'v'; bytes]), &[]);
@@ -36,7 +37,7 @@ fn append(log: &mut Log<MemoryDisk>, count: usize, bytes: usize) {
     }
 }
 
-fn tick(log: &mut Log<MemoryDisk>, now: Now) {
+fn tick(log: &mut Log, now: Now) {
     let mut jobs = Vec::new();
     log.tick(now, &mut jobs).unwrap();
     while let Some(job) = jobs.pop() {
@@ -44,13 +45,13 @@ fn tick(log: &mut Log<MemoryDisk>, now: Now) {
     }
 }
 
-fn quarantined(log: &Log<MemoryDisk>) -> Vec<i64> {
-    let files = log.disk().files().into_iter().filter(|(path, _)| path.ends_with(".quarantined"));
+fn quarantined(log: &Log) -> Vec<i64> {
+    let files = memory_disk(log).files().into_iter().filter(|(path, _)| path.ends_with(".quarantined"));
     let offsets = |bytes: &[u8]| Batches::new(bytes).map(|batch| batch.unwrap().0.base_offset.0).collect::<Vec<_>>();
     files.flat_map(|(_, bytes)| offsets(&bytes)).collect()
 }
 
-fn lines(log: &mut Log<MemoryDisk>) -> String {
+fn lines(log: &mut Log) -> String {
     let line = |it: &log::Discard| format!("{}{it}\n", if it.is_routine() { "routine: " } else { "" });
     log.take_discards().iter().map(line).collect()
 }
@@ -72,7 +73,7 @@ fn each_reason_permits_only_its_spans() {
         write!(table, "{reason:?}:").unwrap();
         for (name, span) in &spans {
             let mut log = log(config());
-            let files = log.disk().files();
+            let files = memory_disk(&log).files();
             match log.discard(at(0), *span, reason) {
                 Ok(()) => {
                     assert!(log.has_discards());
@@ -81,7 +82,7 @@ fn each_reason_permits_only_its_spans() {
                 Err(error) => {
                     assert!(matches!(error, Error::Refused { .. }) && !log.has_discards());
                     assert_eq!(
-                        (log.disk().files(), log.start_offset(), log.end_offset()),
+                        (memory_disk(&log).files(), log.start_offset(), log.end_offset()),
                         (files, Offset(0), Offset(10))
                     );
                 }
@@ -118,7 +119,7 @@ fn an_unclean_election_quarantines_committed_records_durably() {
     assert_eq!(log.start_sync().run().error(), None);
     log.discard(at(0), Span::From(Offset(1)), Reason::Diverged).unwrap();
     log.close_files();
-    log.disk().lose_power();
+    memory_disk(&log).lose_power();
     assert_eq!(quarantined(&log), Vec::from_iter(1..10));
     expect![[r#"
         truncated the log from end offset 10 to 1 because of divergence from the leader's log
@@ -142,14 +143,14 @@ fn the_quarantine_evicts_its_oldest_files() {
 #[test]
 fn a_full_disk_neither_prevents_a_truncation_nor_keeps_the_quarantine() {
     let mut log = log(config());
-    let used = |log: &Log<MemoryDisk>| log.disk().files().iter().map(|(_, bytes)| bytes.len() as u64).sum();
+    let used = |log: &Log| memory_disk(log).files().iter().map(|(_, bytes)| bytes.len() as u64).sum();
     tick(&mut log, at(0));
     tick(&mut log, at(1));
-    log.disk().set_capacity_bytes(used(&log));
+    memory_disk(&log).set_capacity_bytes(used(&log));
     log.discard(at(1), Span::From(Offset(7)), Reason::Diverged).unwrap();
     assert_eq!((log.end_offset(), quarantined(&log)), (Offset(7), vec![9]));
     tick(&mut log, at(2));
-    log.disk().set_capacity_bytes(used(&log));
+    memory_disk(&log).set_capacity_bytes(used(&log));
     assert_eq!(log.next_tick(at(3)), Some(at(10_000).at));
     tick(&mut log, at(10_000));
     assert_eq!(quarantined(&log), []);

@@ -4,8 +4,8 @@
 
 use expect_test::{Expect, expect};
 use log::{
-    Admission, Config, Disk, DiskFile, Error, ErrorKind, Fault, Identity, Log, MemoryDisk, Open, Operation, Origin,
-    Range, Reason, Recovery, Span, Trust,
+    Admission, Config, Disk, DiskFile, DynDisk, Error, ErrorKind, Fault, Identity, Log, MemoryDisk, Open, Operation,
+    Origin, Range, Reason, Recovery, Span, Trust,
 };
 use record::{Builder, EndTransaction, Rules, Template};
 use std::fmt::Write;
@@ -15,7 +15,7 @@ use types::{Instant, LeaderEpoch, Now, Offset, ProducerEpoch, ProducerId, Sequen
 struct World {
     disk: MemoryDisk,
     config: Arc<Config>,
-    log: Log<MemoryDisk>,
+    log: Log,
     clock: i64,
     transcript: String,
 }
@@ -28,7 +28,7 @@ impl World {
     fn new(config: Config) -> World {
         let disk = MemoryDisk::new(1);
         let config = Arc::new(config);
-        let log = Log::create(disk.clone(), identity(), config.clone(), Now::default());
+        let log = Log::create(DynDisk::new(&disk), identity(), config.clone(), Now::default());
         World { disk, config, log, clock: 0, transcript: String::new() }
     }
 
@@ -80,9 +80,9 @@ impl World {
         out
     }
 
-    fn recovery(&self, trust: Trust) -> Recovery<MemoryDisk> {
+    fn recovery(&self, trust: Trust) -> Recovery {
         Recovery {
-            disk: self.disk.clone(),
+            disk: DynDisk::new(&self.disk),
             identity: identity(),
             config: self.config.clone(),
             now: self.now(),

@@ -3,8 +3,8 @@
 #![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 use log::{
-    Config, Disk, DiskFile, ErrorKind, Fault, Identity, Log, MemoryDisk, Operation, Origin, Range, Reason, Recovery,
-    Span, Trust,
+    Config, Disk, DiskFile, DynDisk, ErrorKind, Fault, Identity, Log, MemoryDisk, Operation, Origin, Range, Reason,
+    Recovery, Span, Trust,
 };
 use record::{Builder, EndTransaction, Rules, Template};
 use std::sync::Arc;
@@ -18,13 +18,13 @@ fn config(segment_bytes: u32) -> Arc<Config> {
     Arc::new(Config { segment_bytes, index_interval_bytes: 100, ..Config::default() })
 }
 
-fn create(disk: &MemoryDisk, segment_bytes: u32) -> Log<MemoryDisk> {
+fn create(disk: &MemoryDisk, segment_bytes: u32) -> Log {
     let identity = Identity { folder: "t-0".into(), topic: Uuid([7; 16]) };
-    Log::create(disk.clone(), identity, config(segment_bytes), now(1))
+    Log::create(DynDisk::new(disk), identity, config(segment_bytes), now(1))
 }
 
 /// Plain, transactional and control batches of several epochs.
-fn fill(log: &mut Log<MemoryDisk>, rng: &mut Rng) {
+fn fill(log: &mut Log, rng: &mut Rng) {
     let mut sequence = 0;
     let mut epoch = 0;
     for at in 1..60 {
@@ -58,7 +58,7 @@ fn fill(log: &mut Log<MemoryDisk>, rng: &mut Rng) {
     }
 }
 
-fn bytes_from(log: &mut Log<MemoryDisk>, from: Offset, max_bytes: u32) -> Vec<u8> {
+fn bytes_from(log: &mut Log, from: Offset, max_bytes: u32) -> Vec<u8> {
     let range = Range { from, upper: log.end_offset(), max_bytes, min_one_batch: true };
     let Some(piece) = log.read(&range).unwrap() else { return Vec::new() };
     let mut bytes = vec![0; piece.length as usize];
@@ -66,7 +66,7 @@ fn bytes_from(log: &mut Log<MemoryDisk>, from: Offset, max_bytes: u32) -> Vec<u8
     bytes
 }
 
-fn all_bytes(log: &mut Log<MemoryDisk>) -> Vec<u8> {
+fn all_bytes(log: &mut Log) -> Vec<u8> {
     let mut out = Vec::new();
     let mut at = log.start_offset();
     while at < log.end_offset() {
@@ -78,7 +78,7 @@ fn all_bytes(log: &mut Log<MemoryDisk>) -> Vec<u8> {
 }
 
 /// All state that a log derives from its records.
-fn derived_state(log: &mut Log<MemoryDisk>) -> String {
+fn derived_state(log: &mut Log) -> String {
     let end = log.end_offset();
     log.set_high_watermark(end);
     let ends: Vec<_> = (0..12).map(|epoch| log.epoch_end_offset(LeaderEpoch(epoch))).collect();
@@ -90,9 +90,9 @@ fn derived_state(log: &mut Log<MemoryDisk>) -> String {
 }
 
 /// Recovers the log, as after a restart.
-fn reopen(disk: MemoryDisk, segment_bytes: u32, trust: Trust) -> Log<MemoryDisk> {
+fn reopen(disk: MemoryDisk, segment_bytes: u32, trust: Trust) -> Log {
     let recovery = Recovery {
-        disk,
+        disk: DynDisk::new(&disk),
         identity: Identity { folder: "t-0".into(), topic: Uuid([7; 16]) },
         config: config(segment_bytes),
         now: now(71),
@@ -193,7 +193,7 @@ fn epoch_start_offsets_survive_compaction_of_their_first_batches() {
         }
         copy
     };
-    let end = |copy: &Log<MemoryDisk>| copy.epoch_end_offset(LeaderEpoch(0)).unwrap();
+    let end = |copy: &Log| copy.epoch_end_offset(LeaderEpoch(0)).unwrap();
     let remove_checkpoint = |disk: &MemoryDisk| disk.remove("t-0/leader-epoch-checkpoint").unwrap();
     // The epoch starts right after the preceding batch: a stale follower's records there were never committed.
     let disk = MemoryDisk::new(2);
@@ -216,13 +216,13 @@ fn epoch_start_offsets_survive_compaction_of_their_first_batches() {
 }
 
 /// Batches of one record each, with these epochs.
-fn leader_of(epochs: &[i32]) -> Log<MemoryDisk> {
+fn leader_of(epochs: &[i32]) -> Log {
     let mut log = create(&MemoryDisk::new(9), 1 << 20);
     epochs.iter().for_each(|epoch| lead(&mut log, *epoch).unwrap());
     log
 }
 
-fn lead(log: &mut Log<MemoryDisk>, epoch: i32) -> Result<(), log::Error> {
+fn lead(log: &mut Log, epoch: i32) -> Result<(), log::Error> {
     let mut builder = Builder::new(Template::default());
     builder.append(Timestamp(1), None, Some(b"v"), &[]);
     let mut batches = record::validate(builder.finish(), &Rules::default()).unwrap();
@@ -367,7 +367,7 @@ fn a_log_restarts_on_a_full_disk_and_resumes_when_space_is_freed() {
     leader.discard(now(1), Span::All { restart_at: Offset(45) }, Reason::Move).unwrap();
     fill(&mut leader, &mut Rng::new(1));
     let records = all_bytes(&mut leader);
-    let append = |log: &mut Log<MemoryDisk>| log.append_as_is(now(2), &records, &[]);
+    let append = |log: &mut Log| log.append_as_is(now(2), &records, &[]);
     assert!(!append(&mut log).unwrap_err().is_fatal());
     disk.set_capacity_bytes(1 << 20);
     append(&mut log).unwrap();

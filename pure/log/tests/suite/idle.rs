@@ -2,7 +2,7 @@
 
 #![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
 
-use log::{Cleanup, Config, Identity, Log, MemoryDisk, Origin};
+use log::{Cleanup, Config, DynDisk, Identity, Log, MemoryDisk, Origin};
 use proptest::prelude::*;
 use record::{Builder, Rules, Template};
 use std::sync::Arc;
@@ -12,7 +12,7 @@ const EPOCH_MS: u32 = 1_000_000;
 
 struct Subject {
     disk: MemoryDisk,
-    log: Log<MemoryDisk>,
+    log: Log,
     next_tick: Option<Instant>,
 }
 
@@ -23,7 +23,7 @@ fn at(second: u32) -> Now {
 impl Subject {
     fn new(config: &Config) -> Subject {
         let (disk, identity) = (MemoryDisk::new(1), Identity { folder: "t-0".into(), topic: Uuid([1; 16]) });
-        let log = Log::create(disk.clone(), identity, Arc::new(config.clone()), at(0));
+        let log = Log::create(DynDisk::new(&disk), identity, Arc::new(config.clone()), at(0));
         Subject { disk, log, next_tick: None }
     }
 

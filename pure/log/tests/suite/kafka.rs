@@ -3,8 +3,8 @@
 #![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 use log::{
-    Cleanup, Config, Disk, DiskFile, Error, ErrorKind, Fault, Identity, Log, MemoryDisk, Operation, Range, Reason,
-    Recovery, Span, Trust,
+    Cleanup, Config, Disk, DiskFile, DynDisk, Error, ErrorKind, Fault, Identity, Log, MemoryDisk, Operation, Range,
+    Reason, Recovery, Span, Trust,
 };
 use record::{Batches, Builder, EndTransaction, Template};
 use std::sync::Arc;
@@ -71,9 +71,9 @@ impl Directory {
         ["index", "timeindex"].iter().for_each(|suffix| self.write(base, suffix, &vec![0; 66_000]));
     }
 
-    fn try_open(&self, trust: Trust, recovery_point: i64) -> Result<Log<MemoryDisk>, Error> {
+    fn try_open(&self, trust: Trust, recovery_point: i64) -> Result<Log, Error> {
         let recovery = Recovery {
-            disk: self.disk.clone(),
+            disk: DynDisk::new(&self.disk),
             identity: Identity { folder: "t-0".into(), topic: Uuid([1; 16]) },
             config: Arc::new(self.config.clone()),
             now: NOW,
@@ -89,7 +89,7 @@ impl Directory {
         Ok(log)
     }
 
-    fn open(&self, trust: Trust) -> Log<MemoryDisk> {
+    fn open(&self, trust: Trust) -> Log {
         self.try_open(trust, 0).unwrap()
     }
 
@@ -110,7 +110,7 @@ impl Directory {
     }
 }
 
-fn fetch(log: &mut Log<MemoryDisk>, from: Offset) -> Option<Vec<u8>> {
+fn fetch(log: &mut Log, from: Offset) -> Option<Vec<u8>> {
     let range = Range { from, upper: log.end_offset(), max_bytes: 1 << 20, min_one_batch: true };
     let piece = log.read(&range).unwrap()?;
     let mut bytes = vec![0; piece.length as usize];
@@ -118,7 +118,7 @@ fn fetch(log: &mut Log<MemoryDisk>, from: Offset) -> Option<Vec<u8>> {
     Some(bytes)
 }
 
-fn offsets(log: &mut Log<MemoryDisk>) -> Vec<i64> {
+fn offsets(log: &mut Log) -> Vec<i64> {
     let (mut found, start) = (Vec::new(), log.start_offset());
     while let Some(bytes) = fetch(log, found.last().map_or(start, |last| Offset(last + 1))) {
         found.extend(Batches::new(&bytes).map(|batch| batch.unwrap().0.base_offset.0));
@@ -126,13 +126,13 @@ fn offsets(log: &mut Log<MemoryDisk>) -> Vec<i64> {
     found
 }
 
-fn tick(log: &mut Log<MemoryDisk>) {
+fn tick(log: &mut Log) {
     let mut jobs = Vec::new();
     log.tick(NOW, &mut jobs).unwrap();
     jobs.into_iter().for_each(|job| log.job_done(NOW, job.run(), &mut Vec::new()).unwrap());
 }
 
-fn replicate(leader: &mut Log<MemoryDisk>, follower: &mut Log<MemoryDisk>) {
+fn replicate(leader: &mut Log, follower: &mut Log) {
     while let Some(bytes) = fetch(leader, follower.end_offset()) {
         follower.append_as_is(NOW, &bytes, &[]).unwrap();
     }
@@ -204,7 +204,7 @@ fn a_lost_tail_ends_the_log_and_quarantines_the_later_segments() {
 fn only_the_first_recovery_of_an_inherited_log_accepts_gaps() {
     let directory = Directory::new(&[(0, &[0]), (4, &[4]), (8, &[8])]);
     directory.disk.write_small(log::kafka::TAKEOVER_MARKER, &[], true).unwrap();
-    log::kafka::mark_inherited(&directory.disk, "t-0").unwrap();
+    log::kafka::mark_inherited(&DynDisk::new(&directory.disk), "t-0").unwrap();
     directory.disk.lose_power();
     let mut log = directory.open(Trust::PowerLost);
     assert_eq!(offsets(&mut log), [0, 4, 8]);
@@ -218,7 +218,7 @@ fn an_inherited_gap_waits_for_space_for_its_marker() {
     for is_marked in [false, true] {
         let directory = Directory::new(&[(0, &[0]), (4, &[4]), (8, &[8])]);
         match is_marked {
-            true => log::kafka::mark_inherited(&directory.disk, "t-0").unwrap(),
+            true => log::kafka::mark_inherited(&DynDisk::new(&directory.disk), "t-0").unwrap(),
             false => directory.pad(8),
         }
         let (operation, path, kind) = (Operation::Change, "gap".to_owned(), ErrorKind::Full);
@@ -237,10 +237,10 @@ fn trimming_an_inherited_time_index_keeps_its_entries() {
         directory.pad(0);
         let used = vec![1; 12 * entries];
         directory.write(0, "timeindex", &[used.clone(), vec![0; 66_000 - used.len()]].concat());
-        log::kafka::trim_time_index(&directory.disk, "t-0").unwrap();
+        log::kafka::trim_time_index(&DynDisk::new(&directory.disk), "t-0").unwrap();
         directory.disk.lose_power();
         assert_eq!(directory.read(0, "timeindex"), used);
-        assert!(!log::kafka::has_padded_indexes(&directory.disk, "t-0").unwrap());
+        assert!(!log::kafka::has_padded_indexes(&DynDisk::new(&directory.disk), "t-0").unwrap());
     }
 }
 

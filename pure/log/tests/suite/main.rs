@@ -12,3 +12,7 @@ mod idle;
 mod kafka;
 mod many_producers;
 mod model;
+
+fn memory_disk(log: &log::Log) -> &log::MemoryDisk {
+    log.disk().downcast_ref().expect("every log of these tests is in memory")
+}

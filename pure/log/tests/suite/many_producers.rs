@@ -2,14 +2,14 @@
 
 #![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
 
-use log::{Config, Disk, Identity, Log, MemoryDisk, Origin, Producer, Reason, Recovery, Span, Trust};
+use log::{Config, Disk, DynDisk, Identity, Log, MemoryDisk, Origin, Producer, Reason, Recovery, Span, Trust};
 use record::{Builder, Rules, Template};
 use std::sync::Arc;
 use types::{Instant, LeaderEpoch, Now, Offset, ProducerEpoch, ProducerId, Sequence, Timestamp, Uuid};
 
 struct Subject {
     disk: MemoryDisk,
-    log: Log<MemoryDisk>,
+    log: Log,
     now: Now,
     next_id: i64,
 }
@@ -18,7 +18,7 @@ impl Subject {
     fn new(config: Config) -> Subject {
         let (disk, identity) = (MemoryDisk::new(1), Identity { folder: "t-0".into(), topic: Uuid([1; 16]) });
         let now = Now { at: Instant(0), wall: Timestamp(1_000_000) };
-        Subject { log: Log::create(disk.clone(), identity, Arc::new(config), now), disk, now, next_id: 0 }
+        Subject { log: Log::create(DynDisk::new(&disk), identity, Arc::new(config), now), disk, now, next_id: 0 }
     }
 
     fn append(&mut self, producers: usize, value_bytes: usize) {
@@ -59,9 +59,9 @@ impl Subject {
         assert!(producers(&self.recover(trust)) == producers(&self.log));
     }
 
-    fn recover(&self, trust: Trust) -> Log<MemoryDisk> {
+    fn recover(&self, trust: Trust) -> Log {
         let recovery = Recovery {
-            disk: self.disk.clone(),
+            disk: DynDisk::new(&self.disk),
             identity: self.log.identity().clone(),
             config: self.log.config().clone(),
             now: self.now,
@@ -74,7 +74,7 @@ impl Subject {
     }
 }
 
-fn producers(log: &Log<MemoryDisk>) -> Vec<(ProducerId, Producer)> {
+fn producers(log: &Log) -> Vec<(ProducerId, Producer)> {
     log.producers().map(|(id, producer)| (id, producer.clone())).collect()
 }
 

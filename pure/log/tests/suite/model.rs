@@ -3,7 +3,7 @@
 #![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 use bytes::Bytes;
-use log::{Config, DiskFile, Identity, Log, MemoryDisk, Origin, Range, Reason, Recovery, Span, Trust};
+use log::{Config, DiskFile, DynDisk, Identity, Log, MemoryDisk, Origin, Range, Reason, Recovery, Span, Trust};
 use proptest::prelude::*;
 use record::{Builder, Rules, Template};
 use std::sync::Arc;
@@ -50,7 +50,7 @@ struct Entry {
 
 struct World {
     disk: MemoryDisk,
-    log: Log<MemoryDisk>,
+    log: Log,
     model: Vec<Entry>,
     synced: i64,
     summary: Option<log::Summary>,
@@ -76,7 +76,7 @@ fn config() -> Arc<Config> {
 impl World {
     fn new(seed: u64) -> World {
         let disk = MemoryDisk::new(seed);
-        let log = Log::create(disk.clone(), identity(), config(), Now::default());
+        let log = Log::create(DynDisk::new(&disk), identity(), config(), Now::default());
         World { disk, log, model: Vec::new(), synced: 0, summary: None, epoch: 0, clock: 0, sequence: 0 }
     }
 
@@ -117,7 +117,7 @@ impl World {
 
     fn recover(&mut self, trust: Trust) {
         let recovery = Recovery {
-            disk: self.disk.clone(),
+            disk: DynDisk::new(&self.disk),
             identity: identity(),
             config: config(),
             now: self.now(),

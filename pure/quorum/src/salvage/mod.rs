@@ -13,7 +13,7 @@ use crate::state_file::{self, ElectionState};
 use crate::storage::PARTITION_DIRECTORY;
 use crate::{damage, peers, snapshot};
 use bytes::Bytes;
-use log::{Disk, DiskResult, Trust};
+use log::{Disk, DiskResult, DynDisk, Trust};
 use replay::Replay;
 use std::ops::Range;
 use types::{LeaderEpoch, NodeId, Offset, Text, Timestamp};
@@ -45,7 +45,7 @@ struct Finding {
 
 impl Salvage {
     /// `None` if the log is intact, or if the node is not the only voter. Writes nothing.
-    pub fn read<D: Disk>(disk: &D, config: &SalvageConfig<'_>) -> Result<Option<Salvage>, String> {
+    pub fn read(disk: &DynDisk, config: &SalvageConfig<'_>) -> Result<Option<Salvage>, String> {
         if disk.exists(damage::REPAIRING) || !peers::load(disk).is_empty() {
             return Ok(None);
         }
@@ -95,7 +95,7 @@ impl Salvage {
 
     /// Replaces the log with a snapshot of `records`, which must have the effect of `stored`. Returns the directory that keeps the
     /// previous files. After an interruption, the snapshot covers the damage that is left.
-    pub fn replace<D: Disk>(disk: &D, stored: &Stored, records: impl IntoIterator<Item = Bytes>) -> DiskResult<String> {
+    pub fn replace(disk: &DynDisk, stored: &Stored, records: impl IntoIterator<Item = Bytes>) -> DiskResult<String> {
         let mut kept = path(&format!("before-repair-{}", stored.end.end_offset));
         while disk.exists(&kept) {
             kept.push_str("-again");
@@ -123,8 +123,8 @@ impl Salvage {
 
 /// Begins at the newest intact snapshot, or without one. A correction is less certain than a matching checksum, so a damaged
 /// snapshot is used only if the log lacks its records.
-fn longest_replay<'a, D: Disk>(
-    disk: &D,
+fn longest_replay<'a>(
+    disk: &DynDisk,
     (snapshots, epochs): (&[SnapshotId], &'a [(LeaderEpoch, Offset)]),
     listener: Option<&'a Text>,
     findings: &mut Vec<String>,
@@ -162,7 +162,7 @@ fn without_flips(bytes: &[u8]) -> Option<Vec<u8>> {
     Some(corrected)
 }
 
-fn describe_loss<D: Disk>(disk: &D, lost: Range<Offset>, is_tail: bool) -> Result<String, String> {
+fn describe_loss(disk: &DynDisk, lost: Range<Offset>, is_tail: bool) -> Result<String, String> {
     let segment = segments(disk)?.into_iter().rfind(|(base, _)| *base <= lost.start).map(|(_, path)| path);
     let segment = disk.describe(&segment.unwrap_or_else(|| path("00000000000000000000.log")));
     let acceptance = format!(
@@ -179,13 +179,13 @@ fn describe_loss<D: Disk>(disk: &D, lost: Range<Offset>, is_tail: bool) -> Resul
 }
 
 /// With their base offsets, in ascending order.
-fn segments<D: Disk>(disk: &D) -> Result<Vec<(Offset, String)>, String> {
+fn segments(disk: &DynDisk) -> Result<Vec<(Offset, String)>, String> {
     let base = |path: &str| path.rsplit_once('/')?.1.strip_suffix(".log")?.parse().ok().map(Offset);
     Ok(damage::segments(disk)?.into_iter().filter_map(|path| Some((base(&path)?, path))).collect())
 }
 
 /// Empty if the file is missing or malformed, in which case recovery rebuilds it.
-fn read_epochs<D: Disk>(disk: &D) -> Vec<(LeaderEpoch, Offset)> {
+fn read_epochs(disk: &DynDisk) -> Vec<(LeaderEpoch, Offset)> {
     let entry = |line: &str| {
         let (epoch, start) = line.split_once(' ')?;
         Some((LeaderEpoch(epoch.parse().ok()?), Offset(start.parse().ok()?)))

@@ -8,7 +8,7 @@ use crate::storage::is_purged_by_consumer;
 use crate::view::Listing;
 use crate::{Extent, Manifest, ManifestId, Retention, Retired, View};
 use bytes::Bytes;
-use log::{Disk, Log};
+use log::Log;
 use std::sync::Arc;
 
 pub(super) struct Commit {
@@ -30,14 +30,14 @@ impl Commit {
     }
 }
 
-impl<D: Disk> Writer<D> {
+impl Writer {
     /// Commits a manifest without new records if the log start or the retention has changed, a grace period has ended, or its
     /// pages need work.
     pub(super) fn tidy(
         &mut self,
-        context: &mut Context<'_, D>,
+        context: &mut Context<'_>,
         reader: &mut Reader,
-        log: &Log<D>,
+        log: &Log,
         current: &Manifest,
         leader: Leader,
     ) {
@@ -76,15 +76,15 @@ impl<D: Disk> Writer<D> {
     }
 
     /// Commits a manifest that shares nothing with the current one.
-    pub(super) fn replace(&mut self, context: &mut Context<'_, D>, log: &Log<D>, manifest: Manifest, leader: Leader) {
+    pub(super) fn replace(&mut self, context: &mut Context<'_>, log: &Log, manifest: Manifest, leader: Leader) {
         let removed = self.previous.manifest.extents.clone();
         self.commit_without(context, log, (manifest, removed), Some(leader)).needs_sweep = true;
     }
 
     pub(super) fn begin_commit(
         &mut self,
-        context: &mut Context<'_, D>,
-        log: &Log<D>,
+        context: &mut Context<'_>,
+        log: &Log,
         manifest: Manifest,
         leader: Option<Leader>,
     ) -> &mut Commit {
@@ -94,8 +94,8 @@ impl<D: Disk> Writer<D> {
     /// Retires `removed` and what the log start has passed. The log of a replica that does not lead yet says nothing about the manifest.
     pub(super) fn commit_without(
         &mut self,
-        context: &mut Context<'_, D>,
-        log: &Log<D>,
+        context: &mut Context<'_>,
+        log: &Log,
         (mut manifest, mut removed): (Manifest, Vec<Extent>),
         leader: Option<Leader>,
     ) -> &mut Commit {
@@ -151,7 +151,7 @@ impl<D: Disk> Writer<D> {
         })
     }
 
-    pub(super) fn continue_commit(&mut self, context: &mut Context<'_, D>) {
+    pub(super) fn continue_commit(&mut self, context: &mut Context<'_>) {
         let Some(commit) = self.commit.as_ref().filter(|_| !self.is_busy) else { return };
         let (objects, keys) = (commit.objects.clone(), context.keys.clone());
         self.step(context, move |bucket| match objects.is_empty() {
@@ -160,7 +160,7 @@ impl<D: Disk> Writer<D> {
         });
     }
 
-    pub(super) fn confirm(&mut self, context: &mut Context<'_, D>, reader: &mut Reader, listing: &Listing) {
+    pub(super) fn confirm(&mut self, context: &mut Context<'_>, reader: &mut Reader, listing: &Listing) {
         let Commit { id, manifest, garbage, expired_pages, needs_sweep, .. } =
             self.commit.take().expect("only a commit lists the claims");
         let newest_term = listing.newest_term();
@@ -192,6 +192,6 @@ impl<D: Disk> Writer<D> {
 }
 
 /// It stays set after the policy has changed, until the log is uploaded again. A log with remote records is as the bucket has it.
-fn is_compacted<D: Disk>(log: &Log<D>, manifest: &Manifest) -> bool {
+fn is_compacted(log: &Log, manifest: &Manifest) -> bool {
     !manifest.extents.is_empty() && (log.config().cleanup.compact || manifest.is_compacted && !log.has_remote_records())
 }

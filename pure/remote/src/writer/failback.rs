@@ -8,7 +8,7 @@ use crate::context::{Context, ProblemKind};
 use crate::job::JobClass;
 use crate::offline::{self, Cut, Objects};
 use crate::{ManifestId, Rewind, View};
-use log::{Disk, Error, Log, Reason, Span};
+use log::{Error, Log, Reason, Span};
 use std::sync::Arc;
 
 /// Each attempt has its own object ids, because the requests of a failed one may still arrive.
@@ -19,12 +19,12 @@ const MEMORY_BYTES: u64 = 16 << 20;
 /// The result of cutting a manifest. The error names a damaged object.
 pub(super) type Attempt = (Option<ManifestId>, Result<Cut, String>);
 
-impl<D: Disk> Writer<D> {
+impl Writer {
     /// `None` while the objects are being cut.
     pub(super) fn rewound(
         &mut self,
-        context: &mut Context<'_, D>,
-        log: &mut Log<D>,
+        context: &mut Context<'_>,
+        log: &mut Log,
         stored: &View,
         rewind: Rewind,
     ) -> Result<Option<Cut>, Error> {
@@ -59,7 +59,7 @@ impl<D: Disk> Writer<D> {
         Ok(Some(Cut { removed: stored.manifest.extents[manifest.extents.len()..].to_vec(), manifest }))
     }
 
-    fn start_cut(&mut self, context: &mut Context<'_, D>, log: &Log<D>, stored: &View, rewind: Rewind) {
+    fn start_cut(&mut self, context: &mut Context<'_>, log: &Log, stored: &View, rewind: Rewind) {
         if self.is_busy || !context.is_due(self.backoff.until) {
             return;
         }

@@ -11,7 +11,6 @@ use crate::job::JobClass;
 use crate::manifest::{ALL, BYTES_MAX};
 use crate::view::Listing;
 use crate::{Extent, Manifest, ManifestId, ObjectId, Result, Tuning, document, keys};
-use log::Disk;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use types::Instant;
@@ -67,14 +66,14 @@ impl Garbage {
         self.wants_sweep = true;
     }
 
-    pub fn delete<D: Disk>(&mut self, context: &mut Context<'_, D>, token: u64) {
+    pub fn delete(&mut self, context: &mut Context<'_>, token: u64) {
         if !self.keys.is_empty() && !std::mem::replace(&mut self.is_deleting, true) {
             let keys = std::mem::take(&mut self.keys);
             start(context, token, JobClass::Control, move |bucket| Outcome::Deleted(bucket.delete(&keys)));
         }
     }
 
-    pub fn deleted<D: Disk>(&mut self, context: &mut Context<'_, D>, result: Result<()>) {
+    pub fn deleted(&mut self, context: &mut Context<'_>, result: Result<()>) {
         self.is_deleting = false;
         if let Err(error) = result {
             self.wants_sweep = true;
@@ -88,9 +87,9 @@ impl Garbage {
     }
 
     /// `current` must refer to every object up to `last_id` that will ever be needed.
-    pub fn sweep<D: Disk>(
+    pub fn sweep(
         &mut self,
-        context: &mut Context<'_, D>,
+        context: &mut Context<'_>,
         token: u64,
         current: Option<(ManifestId, &Arc<Manifest>)>,
         last_id: ObjectId,
@@ -109,9 +108,9 @@ impl Garbage {
     }
 
     /// Returns what has to be uploaded again.
-    pub fn swept<D: Disk>(
+    pub fn swept(
         &mut self,
-        context: &mut Context<'_, D>,
+        context: &mut Context<'_>,
         result: Result<Swept>,
         current: Option<ManifestId>,
     ) -> Vec<Finding> {

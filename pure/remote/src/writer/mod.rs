@@ -46,7 +46,7 @@ use crate::{Bucket, ErrorKind, Extent, Manifest, ObjectId, Progress, Result, Rew
 use bytes::Bytes;
 use commit::Commit;
 use garbage::{Garbage, Swept};
-use log::{Disk, Error, Exported, Log, Reason, Span};
+use log::{Error, Exported, Log, Reason, Span};
 use splice::Splice;
 use std::sync::Arc;
 use types::{Instant, LeaderEpoch, Offset};
@@ -79,12 +79,12 @@ enum Phase {
     },
 }
 
-pub(crate) enum Outcome<F> {
+pub(crate) enum Outcome {
     Disputed(Result<()>),
     Claimed(Result<()>),
     Cut(Result<Box<failback::Attempt>>),
     /// With the number of the segment.
-    Scanned(u64, Result<Exported<F>, Error>),
+    Scanned(u64, Result<Exported, Error>),
     /// With the numbers of the segment and the part.
     Uploaded(u64, u32, Result<()>),
     Written(Result<()>),
@@ -94,7 +94,7 @@ pub(crate) enum Outcome<F> {
 }
 
 types::with_defaults! {
-    pub(crate) struct Writer<D: Disk> {
+    pub(crate) struct Writer {
         pub token: u64 = 0,
         pub epoch: LeaderEpoch = LeaderEpoch::NONE,
         pub is_read_only: bool = false,
@@ -119,7 +119,7 @@ types::with_defaults! {
         /// The last segment whose index an upload could not build on.
         unreadable: Option<ObjectId> = None,
         pub samples: Samples = Samples::default(),
-        upload: Option<Upload<D::File>> = None,
+        upload: Option<Upload> = None,
         schedule: Schedule = Schedule::default(),
         /// The copy of a compacted log that replaces the manifest once it is complete.
         rebuild: Option<Manifest> = None,
@@ -136,8 +136,8 @@ types::with_defaults! {
     }
 }
 
-impl<D: Disk> Writer<D> {
-    pub fn new(token: u64, epoch: LeaderEpoch, is_read_only: bool) -> Writer<D> {
+impl Writer {
+    pub fn new(token: u64, epoch: LeaderEpoch, is_read_only: bool) -> Writer {
         Writer { token, epoch, is_read_only, ..Writer::default() }
     }
 
@@ -146,11 +146,11 @@ impl<D: Disk> Writer<D> {
         self.phase == Phase::Write && self.commit.is_none() || self.phase == Phase::Survey { is_passive: true }
     }
 
-    pub fn grace_ms(&self, tuning: &Tuning, log: &Log<D>) -> u64 {
+    pub fn grace_ms(&self, tuning: &Tuning, log: &Log) -> u64 {
         tuning.grace_ms_of(log, &self.previous.manifest)
     }
 
-    pub fn progress(&mut self, now: Instant, log: &Log<D>, stable: Offset) -> Progress {
+    pub fn progress(&mut self, now: Instant, log: &Log, stable: Offset) -> Progress {
         self.samples.add(now, stable..log.end_offset());
         let is_confirmed = |it: &Uploaded| self.phase == Phase::Write && it.manifest.term == self.last_id.term;
         let uploaded = Uploaded::of(&self.previous).filter(is_confirmed);
@@ -161,9 +161,9 @@ impl<D: Disk> Writer<D> {
     /// `leader` is `None` for an elected replica that does not lead yet. Returns whether the log needs a sync.
     pub fn drive(
         &mut self,
-        context: &mut Context<'_, D>,
+        context: &mut Context<'_>,
         reader: &mut Reader,
-        log: &mut Log<D>,
+        log: &mut Log,
         leader: Option<Leader>,
     ) -> Result<bool, Error> {
         if matches!(self.phase, Phase::Survey { .. } | Phase::Adopt)
@@ -216,9 +216,9 @@ impl<D: Disk> Writer<D> {
     /// Decides from a fresh view whether to claim the partition or, after the claim, to write.
     fn examine(
         &mut self,
-        context: &mut Context<'_, D>,
+        context: &mut Context<'_>,
         reader: &mut Reader,
-        log: &mut Log<D>,
+        log: &mut Log,
         leader: Option<Leader>,
         stored: &View,
     ) -> Result<(), Error> {
@@ -331,9 +331,9 @@ impl<D: Disk> Writer<D> {
     /// One change at a time: a commit, or the upload that leads to one.
     fn write(
         &mut self,
-        context: &mut Context<'_, D>,
+        context: &mut Context<'_>,
         reader: &mut Reader,
-        log: &mut Log<D>,
+        log: &mut Log,
         leader: Option<Leader>,
     ) -> Result<bool, Error> {
         let view = reader.loader.view.clone().filter(|view| view.id.is_some_and(|id| id.term == self.last_id.term));
@@ -354,23 +354,14 @@ impl<D: Disk> Writer<D> {
     }
 
     /// Starts the next step of a dispute, the claim or a commit, unless one is running or has just failed.
-    fn step(
-        &mut self,
-        context: &mut Context<'_, D>,
-        work: impl FnOnce(&dyn Bucket) -> Outcome<D::File> + Send + 'static,
-    ) {
+    fn step(&mut self, context: &mut Context<'_>, work: impl FnOnce(&dyn Bucket) -> Outcome + Send + 'static) {
         if !self.is_busy && context.is_due(self.backoff.until) {
             self.is_busy = true;
             start(context, self.token, JobClass::Control, work);
         }
     }
 
-    pub fn job_done(
-        &mut self,
-        context: &mut Context<'_, D>,
-        reader: &mut Reader,
-        outcome: Outcome<D::File>,
-    ) -> Result<(), Error> {
+    pub fn job_done(&mut self, context: &mut Context<'_>, reader: &mut Reader, outcome: Outcome) -> Result<(), Error> {
         self.is_busy &= !matches!(
             outcome,
             Outcome::Disputed(_) | Outcome::Claimed(_) | Outcome::Cut(_) | Outcome::Written(_) | Outcome::Listed(_)
@@ -408,40 +399,35 @@ impl<D: Disk> Writer<D> {
         Ok(())
     }
 
-    fn failed(&mut self, context: &mut Context<'_, D>, message: String) {
+    fn failed(&mut self, context: &mut Context<'_>, message: String) {
         context.report(ProblemKind::Upload, message);
         context.delay(&mut self.backoff);
     }
 }
 
-fn start<D: Disk>(
-    context: &mut Context<'_, D>,
+fn start(
+    context: &mut Context<'_>,
     token: u64,
     class: JobClass,
-    work: impl FnOnce(&dyn Bucket) -> Outcome<D::File> + Send + 'static,
+    work: impl FnOnce(&dyn Bucket) -> Outcome + Send + 'static,
 ) {
     context.start(class, move |bucket| job::Outcome::Written(token, work(bucket)));
 }
 
 /// Whether the topic neither uploads to the bucket nor needs anything from it.
-fn is_discarded<D: Disk>(log: &Log<D>) -> bool {
+fn is_discarded(log: &Log) -> bool {
     let remote = log.config().remote;
     !remote.uploads && !remote.is_tiered && !log.has_remote_records()
 }
 
-fn describe_lost_claim<D: Disk>(context: &Context<'_, D>) -> String {
+fn describe_lost_claim(context: &Context<'_>) -> String {
     let directory = context.storage.bucket.describe(&context.keys.manifests());
     format!(
         "{directory} has no claim, and the metadata backups have disappeared; the bucket was emptied, replaced or unmounted"
     )
 }
 
-fn describe_conflict<D: Disk>(
-    context: &Context<'_, D>,
-    log: &Log<D>,
-    manifest: &Manifest,
-    conflict: Agreement,
-) -> String {
+fn describe_conflict(context: &Context<'_>, log: &Log, manifest: &Manifest, conflict: Agreement) -> String {
     let directory = context.storage.bucket.describe(&context.keys.manifests());
     let (local_start, end) = (log.local_start_offset(), manifest.end);
     match conflict {

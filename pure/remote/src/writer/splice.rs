@@ -10,7 +10,7 @@ use crate::context::Context;
 use crate::manifest::{covering, total_bytes};
 use crate::reader::{Reader, Wait};
 use crate::{Extent, Manifest};
-use log::{Disk, Exported, Log};
+use log::{Exported, Log};
 use std::ops::Range;
 use types::Offset;
 
@@ -33,7 +33,7 @@ pub(super) struct Splice {
 
 impl Splice {
     /// The newest segments, if the upload from `current.end` should include them. None may begin below `first`.
-    pub fn merge<D: Disk>(context: &Context<'_, D>, log: &Log<D>, current: &Manifest, first: Offset) -> Option<Splice> {
+    pub fn merge(context: &Context<'_>, log: &Log, current: &Manifest, first: Offset) -> Option<Splice> {
         let (layout, sealed_end) = (context.storage.layout, log.sealed_end(current.end));
         let bytes_max = u64::from(layout.chunk_bytes.saturating_mul(2).min(layout.segment_bytes / 2));
         // Compaction changes sealed segments, and could remove a tombstone that the older objects need.
@@ -55,7 +55,7 @@ impl Splice {
     }
 }
 
-impl<D: Disk> Writer<D> {
+impl Writer {
     pub fn repair(&mut self, findings: &[Finding]) {
         if !findings.is_empty() {
             // The newest are the likeliest to be on disk, and the oldest of them leave it first.
@@ -66,9 +66,9 @@ impl<D: Disk> Writer<D> {
     /// Begins to replace the next damaged extent whose records are on disk.
     pub(super) fn plan_repair(
         &mut self,
-        context: &mut Context<'_, D>,
+        context: &mut Context<'_>,
         reader: &mut Reader,
-        log: &Log<D>,
+        log: &Log,
         current: &Manifest,
     ) {
         while self.splice.is_none()
@@ -101,9 +101,9 @@ impl<D: Disk> Writer<D> {
     /// Adds an uploaded segment, and commits after the last.
     pub(super) fn continue_splice(
         &mut self,
-        context: &mut Context<'_, D>,
-        log: &Log<D>,
-        (segment, exported): (Extent, &Exported<D::File>),
+        context: &mut Context<'_>,
+        log: &Log,
+        (segment, exported): (Extent, &Exported),
         leader: Leader,
     ) {
         let splice = self.splice.as_mut().expect("the upload belongs to a splice");

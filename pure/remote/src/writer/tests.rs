@@ -4,7 +4,7 @@ use crate::offline::{self, Depth, Objects, Piece, Plan, Target};
 use crate::{Bucket, Layout, Manager, MemoryBucket, PartitionKeys, Result, Role, Storage, Term, Tuning, View};
 use bytes::Bytes;
 use expect_test::expect;
-use log::{Config, Identity, Log, MemoryDisk, Origin, Reason, RemoteConfig, Span};
+use log::{Config, DynDisk, Identity, Log, MemoryDisk, Origin, Reason, RemoteConfig, Span};
 use std::ops::{ControlFlow, Range};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
@@ -67,8 +67,8 @@ impl Bucket for CountingBucket {
 
 struct Node {
     bucket: Arc<CountingBucket>,
-    manager: Manager<MemoryDisk>,
-    log: Log<MemoryDisk>,
+    manager: Manager,
+    log: Log,
     now: Now,
     epoch: LeaderEpoch,
     is_leader: bool,
@@ -80,7 +80,7 @@ impl Node {
         let now = Now { at: Instant(0), wall: Timestamp(1) };
         let config = Config { remote: RemoteConfig { uploads: true, ..config.remote }, ..config };
         let identity = Identity { folder: "t-0".into(), topic: TopicId::ZERO };
-        let log = Log::create(MemoryDisk::new(1), identity, Arc::new(config), now);
+        let log = Log::create(DynDisk::new(&MemoryDisk::new(1)), identity, Arc::new(config), now);
         let mut manager = Manager::new(Storage::new(bucket.clone(), Layout::default()), "c".into(), ShardId(0), now);
         let tuning = Tuning {
             upload_interval_ms: INTERVAL_MS,

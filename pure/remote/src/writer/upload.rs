@@ -28,7 +28,7 @@ use crate::reader::{Reader, Wait};
 use crate::storage::is_purged_by_consumer;
 use crate::{Bucket, Error, Extent, Index, Manifest, ObjectId, Result, trailer};
 use bytes::Bytes;
-use log::{ChunkSummary, Disk, DiskFile, Exported, Log, Range};
+use log::{ChunkSummary, DiskFile, DynFile, Exported, Log, Range};
 use std::sync::Arc;
 use types::{Instant, Offset};
 
@@ -41,18 +41,18 @@ const SYNC_POLL_MS: u64 = 10;
 /// How long an overdue upload may take before it counts as lag, unless the upload interval is longer.
 const LAG_MIN_MS: u64 = 30_000;
 
-pub(super) struct Upload<F> {
+pub(super) struct Upload {
     id: ObjectId,
     base: Offset,
     /// A gap in its range may be a tombstone that the bucket's copy needs, whatever the cleanup policy is now.
     is_unprotected: bool,
     /// `None` during the scan.
-    transfer: Option<Transfer<F>>,
+    transfer: Option<Transfer>,
     _slot: Arc<()>,
 }
 
-struct Transfer<F> {
-    exported: Exported<F>,
+struct Transfer {
+    exported: Exported,
     index: Arc<Index>,
     segment: Extent,
     /// The index, if it follows the records in the only part.
@@ -84,7 +84,7 @@ struct Pending {
 impl Schedule {
     /// Frequent leader changes must not delay the recovery point. An earlier writer may have left the records below `left`. If
     /// it never uploaded, nothing tells how long they have waited, and they are due at once.
-    pub fn after<D: Disk>(context: &Context<'_, D>, manifest: &Manifest, left: Offset) -> Schedule {
+    pub fn after(context: &Context<'_>, manifest: &Manifest, left: Offset) -> Schedule {
         let age_ms =
             if manifest.end > Offset::ZERO { crate::age_ms(context.now.wall, manifest.uploaded_at) } else { u64::MAX };
         let due = context.now.at.plus_ms(context.tuning.upload_interval_ms.saturating_sub(age_ms));
@@ -92,7 +92,7 @@ impl Schedule {
     }
 
     /// The offset up to which an upload is due by time. `from` is the first offset that is not uploaded.
-    fn due_offset<D: Disk>(&mut self, context: &mut Context<'_, D>, from: Offset, stable: Offset) -> Option<Offset> {
+    fn due_offset(&mut self, context: &mut Context<'_>, from: Offset, stable: Offset) -> Option<Offset> {
         let interval_ms = context.tuning.upload_interval_ms;
         let inherited = self.inherited.filter(|(left, _)| from < *left).map(|(_, due)| due.max(context.now.at));
         let latest = context.now.at.plus_ms(if context.is_flushing || from < self.expedited { 0 } else { interval_ms });
@@ -118,7 +118,7 @@ impl Schedule {
     }
 }
 
-impl<D: Disk> Writer<D> {
+impl Writer {
     /// Returns whether that is new.
     pub fn expedite(&mut self, end: Offset) -> bool {
         let before = self.schedule.expedited;
@@ -129,9 +129,9 @@ impl<D: Disk> Writer<D> {
     /// Starts an upload if one is due and nothing else is running. Returns whether it waits for a sync.
     pub(super) fn plan_upload(
         &mut self,
-        context: &mut Context<'_, D>,
+        context: &mut Context<'_>,
         reader: &mut Reader,
-        log: &mut Log<D>,
+        log: &mut Log,
         current: &Manifest,
         leader: Leader,
     ) -> Result<bool, log::Error> {
@@ -193,9 +193,9 @@ impl<D: Disk> Writer<D> {
     /// Starts the scan of the next segment within `offsets`, unless it has to wait.
     fn begin_upload(
         &mut self,
-        context: &mut Context<'_, D>,
+        context: &mut Context<'_>,
         reader: &mut Reader,
-        log: &mut Log<D>,
+        log: &mut Log,
         offsets: std::ops::Range<Offset>,
         is_unprotected: bool,
     ) -> Result<(), log::Error> {
@@ -253,7 +253,7 @@ impl<D: Disk> Writer<D> {
 
     /// The bucket's copy of a compacted log is never compacted. It is uploaded again when it has grown too large, when
     /// compaction may have removed tombstones before they were uploaded, or when the topic is no longer compacted.
-    fn plan_rebuild(&mut self, context: &Context<'_, D>, log: &mut Log<D>, current: &Manifest, stable: Offset) {
+    fn plan_rebuild(&mut self, context: &Context<'_>, log: &mut Log, current: &Manifest, stable: Offset) {
         let (compacts, uploads) = (log.config().cleanup.compact, log.config().remote.uploads);
         let has_kept_tombstones = std::mem::replace(&mut self.keeps_tombstones, uploads);
         if !has_kept_tombstones {
@@ -276,9 +276,9 @@ impl<D: Disk> Writer<D> {
 
     pub(super) fn scanned(
         &mut self,
-        context: &mut Context<'_, D>,
+        context: &mut Context<'_>,
         number: u64,
-        scanned: Result<Exported<D::File>, log::Error>,
+        scanned: Result<Exported, log::Error>,
     ) -> Result<(), log::Error> {
         let Some(upload) = self.upload.as_mut().filter(|upload| upload.id.number == number) else { return Ok(()) };
         match scanned {
@@ -313,7 +313,7 @@ impl<D: Disk> Writer<D> {
         }
     }
 
-    pub(super) fn uploaded(&mut self, context: &mut Context<'_, D>, (number, part): (u64, u32), result: Result<()>) {
+    pub(super) fn uploaded(&mut self, context: &mut Context<'_>, (number, part): (u64, u32), result: Result<()>) {
         let upload = self.upload.as_mut().filter(|upload| upload.id.number == number);
         let Some(transfer) = upload.and_then(|upload| upload.transfer.as_mut()) else {
             return self.garbage.request_sweep();
@@ -337,13 +337,7 @@ impl<D: Disk> Writer<D> {
     }
 
     /// Starts the next requests of the upload, or the commit once all have succeeded.
-    pub(super) fn continue_upload(
-        &mut self,
-        context: &mut Context<'_, D>,
-        log: &Log<D>,
-        current: &Manifest,
-        leader: Leader,
-    ) {
+    pub(super) fn continue_upload(&mut self, context: &mut Context<'_>, log: &Log, current: &Manifest, leader: Leader) {
         let Some(transfer) = self.upload.as_mut().and_then(|upload| upload.transfer.as_mut()) else { return };
         while transfer.in_flight < IN_FLIGHT_MAX
             && let Some(&part) = transfer.waiting.last()
@@ -390,23 +384,18 @@ impl<D: Disk> Writer<D> {
     }
 
     /// A copy of a compacted log has every key only if it reaches past all that compaction may have seen.
-    fn required_end(&self, log: &Log<D>, current: &Manifest, stable: Offset) -> Offset {
+    fn required_end(&self, log: &Log, current: &Manifest, stable: Offset) -> Offset {
         current.end.max(log.cleaned_offset()).max(self.unprotected_end.min(stable))
     }
 }
 
-fn may_rebuild<D: Disk>(log: &Log<D>, current: &Manifest, stable: Offset) -> bool {
+fn may_rebuild(log: &Log, current: &Manifest, stable: Offset) -> bool {
     !current.extents.is_empty() && !log.has_remote_records() && stable > log.start_offset()
 }
 
-impl<F: DiskFile> Transfer<F> {
+impl Transfer {
     /// The error is the time at which the rate limit allows it.
-    fn start_part<D: Disk<File = F>>(
-        &mut self,
-        context: &mut Context<'_, D>,
-        token: u64,
-        part: u32,
-    ) -> Result<(), Instant> {
+    fn start_part(&mut self, context: &mut Context<'_>, token: u64, part: u32) -> Result<(), Instant> {
         let number = self.segment.id.number;
         if part == self.segment.parts {
             let (key, index) = (context.keys.document(&self.segment), self.index.clone());
@@ -439,10 +428,10 @@ fn size(chunks: &[ChunkSummary]) -> u64 {
 }
 
 /// The bytes are read a second time, so they are checked against the index again.
-fn put_part<F: DiskFile>(
+fn put_part(
     bucket: &dyn Bucket,
     key: &str,
-    (file, position): (&F, u64),
+    (file, position): (&DynFile, u64),
     (chunks, trailer): (&[ChunkSummary], &[u8]),
 ) -> Result<()> {
     let length: usize = chunks.iter().map(|chunk| chunk.bytes as usize).sum();

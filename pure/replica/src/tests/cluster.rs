@@ -7,7 +7,7 @@
 use crate::*;
 use bytes::Bytes;
 use expect_test::{Expect, expect};
-use log::{Config, DiskFile, Identity, Log, MemoryDisk};
+use log::{Config, DiskFile, DynDisk, Identity, Log, MemoryDisk};
 use record::{Builder, Template};
 use std::collections::BTreeMap;
 use std::fmt::Write;
@@ -27,7 +27,7 @@ const NODE_2: Fetcher = Fetcher {
 };
 
 struct Fixture {
-    nodes: BTreeMap<i32, Replica<MemoryDisk>>,
+    nodes: BTreeMap<i32, Replica>,
     ms: u64,
     proposal: Option<IsrProposal>,
     waiter: u64,
@@ -55,7 +55,7 @@ impl Fixture {
     fn new() -> Fixture {
         let open = |id: i32| {
             let identity = Identity { folder: "t-0".into(), topic: Uuid([7; 16]) };
-            let log = Log::create(MemoryDisk::new(1), identity, config(1), Now::default());
+            let log = Log::create(DynDisk::new(&MemoryDisk::new(1)), identity, config(1), Now::default());
             (id, Replica::open(log, NodeId(id), Offset::ZERO))
         };
         Fixture { nodes: (1..=3).map(open).collect(), ms: 0, proposal: None, waiter: 0, out: String::new() }
@@ -65,7 +65,7 @@ impl Fixture {
         Now { at: Instant(self.ms * 1000), wall: Timestamp(i64::try_from(self.ms).unwrap()) }
     }
 
-    fn node(&mut self, id: i32) -> &mut Replica<MemoryDisk> {
+    fn node(&mut self, id: i32) -> &mut Replica {
         self.nodes.get_mut(&id).unwrap()
     }
 
@@ -634,7 +634,7 @@ fn an_unsent_response_of_a_former_leader_does_not_get_the_batches_of_its_success
 fn check_unsent_response(first: i64) {
     let mut fixture = Fixture::new();
     let leader_epoch = LeaderEpoch(3);
-    let copy = |replica: &mut Replica<MemoryDisk>, leader_epoch, base, epoch| {
+    let copy = |replica: &mut Replica, leader_epoch, base, epoch| {
         let (records, offset) = (&batch_at(base, epoch), replica.log().unwrap().end_offset());
         let fetched = Fetched { leader_epoch, offset, records, high_watermark: Offset(0), log_start_offset: Offset(0) };
         replica.append_fetched(Now::default(), &fetched, &[]).unwrap();
@@ -789,7 +789,7 @@ fn fetching_from_a_deleted_epoch_is_out_of_range() {
 fn fetching_an_older_epoch_from_an_empty_leader_is_out_of_range() {
     let now = Now { at: Instant(1000), wall: Timestamp(1) };
     let identity = Identity { folder: "t-0".into(), topic: Uuid([7; 16]) };
-    let mut log = Log::create(MemoryDisk::new(1), identity, config(1), now);
+    let mut log = Log::create(DynDisk::new(&MemoryDisk::new(1)), identity, config(1), now);
     log.discard(now, log::Span::All { restart_at: Offset(3) }, log::Reason::LeaderStart).unwrap();
     let mut one = Replica::open(log, NodeId(1), Offset(3));
     let (replicas, isr) = (vec![NodeId(1), NodeId(2)], vec![NodeId(1)]);
@@ -871,7 +871,8 @@ fn a_follower_does_not_fetch_until_its_log_start_offset_is_persisted() {
     let (disk, now, leader_epoch) = (MemoryDisk::new(1), Now::default(), LeaderEpoch(3));
     disk.set_capacity_bytes(0);
     let identity = Identity { folder: "t-0".into(), topic: Uuid([1; 16]) };
-    let mut replica = Replica::open(Log::create(disk.clone(), identity, config(1), now), NodeId(2), Offset::ZERO);
+    let mut replica =
+        Replica::open(Log::create(DynDisk::new(&disk), identity, config(1), now), NodeId(2), Offset::ZERO);
     replica.become_follower(Following { leader: Some(NodeId(1)), leader_epoch, ..Following::default() });
     let range = OutOfRange { leader_epoch, start_offset: Offset(9), end_offset: Offset(9) };
     assert_eq!(replica.out_of_range(now, &range), Ok(Offset(9)));

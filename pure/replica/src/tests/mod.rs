@@ -5,7 +5,7 @@ mod simulation;
 
 use crate::{Acks, Fired, Isolation, OffsetSpec, Origin, Read, Replica};
 use bytes::Bytes;
-use log::{Config, DiskFile, Identity, Log, MemoryDisk};
+use log::{Config, DiskFile, DynDisk, Identity, Log, MemoryDisk};
 use record::{Builder, EndTransaction, Template};
 use std::sync::Arc;
 use types::{
@@ -16,9 +16,9 @@ fn now(ms: i64) -> Now {
     Now { at: Instant(u64::try_from(ms).unwrap() * 1000), wall: Timestamp(ms) }
 }
 
-fn replica(disk: &MemoryDisk, config: Config) -> Replica<MemoryDisk> {
+fn replica(disk: &MemoryDisk, config: Config) -> Replica {
     let identity = Identity { folder: "topic-0".into(), topic: Uuid([7; 16]) };
-    Replica::lead(Log::create(disk.clone(), identity, Arc::new(config), now(1)), NodeId(1), LeaderEpoch(3))
+    Replica::lead(Log::create(DynDisk::new(disk), identity, Arc::new(config), now(1)), NodeId(1), LeaderEpoch(3))
 }
 
 fn batch(values: &[&str], at: i64) -> Bytes {
@@ -29,7 +29,7 @@ fn batch(values: &[&str], at: i64) -> Bytes {
     builder.finish()
 }
 
-fn values(replica: &mut Replica<MemoryDisk>, read: &Read) -> Vec<(i64, String)> {
+fn values(replica: &mut Replica, read: &Read) -> Vec<(i64, String)> {
     let slice = replica.read(now(9), read).unwrap();
     let mut out = Vec::new();
     for piece in &slice.pieces {
@@ -111,7 +111,7 @@ fn offsets_and_epochs_are_looked_up() {
     let earliest = replica.list_offset(OffsetSpec::Earliest, Isolation::HighWatermark, LeaderEpoch(3)).unwrap();
     assert_eq!((earliest.offset, earliest.leader_epoch), (Offset(0), LeaderEpoch(3)));
     assert_eq!(replica.offset_for_leader_epoch(LeaderEpoch(3), LeaderEpoch::NONE), Ok((LeaderEpoch(3), Offset(0))));
-    let latest = |replica: &mut Replica<MemoryDisk>| {
+    let latest = |replica: &mut Replica| {
         replica.list_offset(OffsetSpec::MaxTimestamp, Isolation::HighWatermark, LeaderEpoch(3)).unwrap().offset
     };
     assert_eq!(latest(&mut replica), Offset::NONE);
@@ -220,7 +220,7 @@ fn a_restart_keeps_what_was_acknowledged() {
     before.append(now(5), batch(&["b"], 5), Origin::Client, Acks::All).unwrap();
     disk.lose_power();
     let recovery = log::Recovery {
-        disk: disk.clone(),
+        disk: DynDisk::new(&disk),
         identity: Identity { folder: "topic-0".into(), topic: Uuid([7; 16]) },
         config: Arc::new(config),
         now: now(6),
@@ -264,7 +264,7 @@ fn an_unfinished_copy_of_a_purged_log_continues_only_from_the_same_leader() {
 fn a_checkpoint_does_not_count_if_the_log_start_offset_was_lowered_meanwhile() {
     let mut replica = replica(&MemoryDisk::new(1), Config::default());
     replica.append(now(5), batch(&["a", "b", "c"], 5), Origin::Client, Acks::All).unwrap();
-    let checkpointed = |replica: &Replica<MemoryDisk>| replica.log().unwrap().checkpointed_start();
+    let checkpointed = |replica: &Replica| replica.log().unwrap().checkpointed_start();
     replica.adopt_start_offset(now(6), Offset(3)).unwrap();
     replica.await_start_checkpoint(Offset(0));
     replica.restart_outdated(now(7), Offset(1)).unwrap();
@@ -275,5 +275,5 @@ fn a_checkpoint_does_not_count_if_the_log_start_offset_was_lowered_meanwhile() {
 #[test]
 fn an_idle_partition_is_small() {
     // Ten thousand of them share a node.
-    assert!(size_of::<Replica<MemoryDisk>>() <= 1024, "{}", size_of::<Replica<MemoryDisk>>());
+    assert!(size_of::<Replica>() <= 1024, "{}", size_of::<Replica>());
 }

@@ -3,7 +3,7 @@
 
 use crate::*;
 use bytes::Bytes;
-use log::{Config, DiskFile, Identity, Log, MemoryDisk, Recovery, SyncJob, Trust};
+use log::{Config, DiskFile, DynDisk, Identity, Log, MemoryDisk, Recovery, SyncJob, Trust};
 use record::{Builder, Template};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -25,7 +25,7 @@ struct State {
 struct Node {
     id: NodeId,
     disk: MemoryDisk,
-    replica: Option<Replica<MemoryDisk>>,
+    replica: Option<Replica>,
     /// Incremented at each restart.
     run: BrokerEpoch,
     fenced: bool,
@@ -34,7 +34,7 @@ struct Node {
     /// It lost power and has not registered again yet.
     lost: bool,
     fetching: bool,
-    sync: Option<SyncJob<MemoryDisk>>,
+    sync: Option<SyncJob>,
     /// The checkpoints and the log end offset of the previous run.
     high_watermark: Offset,
     recovery_point: Offset,
@@ -93,7 +93,7 @@ fn identity() -> Identity {
 }
 
 /// Offset, value and epoch of all records in a range.
-fn records(log: &mut Log<MemoryDisk>, from: Offset, to: Offset) -> Vec<(i64, u64, LeaderEpoch)> {
+fn records(log: &mut Log, from: Offset, to: Offset) -> Vec<(i64, u64, LeaderEpoch)> {
     let mut out = Vec::new();
     let mut at = from;
     while at < to {
@@ -153,7 +153,7 @@ impl World {
         };
         for id in ids {
             let disk = MemoryDisk::new(world.rng.next_u64());
-            let log = Log::create(disk.clone(), identity(), world.config.clone(), world.now());
+            let log = Log::create(DynDisk::new(&disk), identity(), world.config.clone(), world.now());
             world.nodes.push(Node {
                 id,
                 disk,
@@ -569,7 +569,7 @@ impl World {
         let node = &mut self.nodes[at];
         node.registered = registered;
         let recovery = Recovery {
-            disk: node.disk.clone(),
+            disk: DynDisk::new(&node.disk),
             identity: identity(),
             config: self.config.clone(),
             now,
@@ -712,7 +712,7 @@ fn many_seeds() {
 #[test]
 fn corrupt_fetched_bytes_never_take_a_follower_offline() {
     let world = World::new(1);
-    let log = Log::create(world.nodes[0].disk.clone(), identity(), world.config.clone(), world.now());
+    let log = Log::create(DynDisk::new(&world.nodes[0].disk), identity(), world.config.clone(), world.now());
     let mut replica = Replica::open(log, NodeId(2), Offset::ZERO);
     let leader_epoch = LeaderEpoch(1);
     let leader = Some(NodeId(1));

@@ -10,7 +10,7 @@ use crate::storage::disk::LocalDisk;
 use crate::storage::mounts;
 use broker::MetaProperties;
 use broker::config::Settings;
-use broker::log::Disk;
+use broker::log::{Disk, DynDisk};
 use broker::types::is_loopback;
 use std::path::{Path, PathBuf};
 
@@ -59,12 +59,12 @@ fn is_used(directory: &Path) -> bool {
 
 /// Call it before the directories are formatted, so that no crash leaves them looking like those of an earlier release.
 /// It also marks a disk that was added to a marked node.
-pub(crate) fn mark(config: &Config, disks: &[LocalDisk]) -> Result<(), String> {
+pub(crate) fn mark(config: &Config, disks: &[DynDisk]) -> Result<(), String> {
     if is_open(config) { Ok(()) } else { mark_created(config, disks) }
 }
 
 /// For directories that this release is known to have created.
-pub(crate) fn mark_created(config: &Config, disks: &[LocalDisk]) -> Result<(), String> {
+pub(crate) fn mark_created(config: &Config, disks: &[DynDisk]) -> Result<(), String> {
     // The metadata remembers the quorum, so such a node may restart without these settings and must stay reachable.
     let mut quorum = config.voters.iter().map(|(_, address)| address).chain(&config.join);
     if quorum.any(|address| !is_loopback(&address.host)) {
@@ -80,8 +80,8 @@ pub(crate) fn mark_created(config: &Config, disks: &[LocalDisk]) -> Result<(), S
 }
 
 /// After a refused first start, the directories may still receive a restore, or the files of another node.
-pub(crate) fn unmark_unused(disks: &[LocalDisk]) {
-    for disk in disks.iter().filter(|disk| !is_used(disk.root())) {
+pub(crate) fn unmark_unused(disks: &[DynDisk]) {
+    for disk in disks.iter().filter(|disk| !is_used(LocalDisk::of(disk).root())) {
         // The reason for the refusal matters more.
         let _ = disk.remove(MARKER);
     }

@@ -10,7 +10,6 @@ use crate::network::waker::TaskWaker;
 use crate::platform;
 use crate::runtime::shard::{Cost, ShardDriver, TURN_MAX};
 use crate::security::tls::{Established, Session};
-use crate::storage::file::LocalFile;
 use broker::types::limits::UNSENT_BYTES_PER_CONNECTION_MAX;
 use broker::types::memory::{Lease, Pool};
 use broker::{ConnId, Frame};
@@ -160,7 +159,7 @@ impl Connection {
         driver.ended(&self, end);
     }
 
-    pub fn push(&self, frame: Frame<LocalFile>) {
+    pub fn push(&self, frame: Frame) {
         self.outgoing.borrow_mut().push(frame);
     }
 

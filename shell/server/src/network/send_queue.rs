@@ -8,7 +8,7 @@ use crate::network::recent_reads;
 use crate::platform;
 use crate::security::tls::{Failure, Session};
 use crate::storage::file::LocalFile;
-use broker::log::DiskFile;
+use broker::log::{DiskFile, DynFile};
 use broker::{Frame, Part};
 use bytes::{Buf, Bytes};
 use std::cell::RefCell;
@@ -33,7 +33,7 @@ const KEPT_QUEUE: usize = 8;
 
 #[derive(Default)]
 pub struct SendQueue {
-    queue: VecDeque<Part<LocalFile>>,
+    queue: VecDeque<Part>,
     /// All queued bytes, including file ranges.
     unsent: u64,
     /// The part of `unsent` that is in memory.
@@ -45,7 +45,7 @@ pub struct SendQueue {
 }
 
 impl SendQueue {
-    pub fn push(&mut self, frame: Frame<LocalFile>) {
+    pub fn push(&mut self, frame: Frame) {
         self.queued.0 += frame.length();
         self.queued.1 += 1;
         self.queue.reserve(1 + frame.rest.len());
@@ -83,7 +83,7 @@ impl SendQueue {
     /// The memory of the queued responses, including their references to files.
     #[must_use]
     pub fn in_memory(&self) -> usize {
-        let entries = if self.queue.is_empty() { 0 } else { self.queue.capacity() * size_of::<Part<LocalFile>>() };
+        let entries = if self.queue.is_empty() { 0 } else { self.queue.capacity() * size_of::<Part>() };
         self.in_memory + self.encrypted.len() + entries
     }
 
@@ -122,7 +122,7 @@ impl SendQueue {
         };
         let want = (*length).min(FILE_CALL_BYTES_MAX) as usize;
         // A short transfer does not mean that the socket is full: the file may have ended.
-        let call = || platform::send_file(stream, file.raw(), *position, want);
+        let call = || platform::send_file(stream, LocalFile::of(file).raw(), *position, want);
         let sent = attempt(stream, 0, call).inspect_err(|error| {
             if !is_peer_gone(error) {
                 file.doubt();
@@ -265,7 +265,7 @@ fn copy_prefix(bytes: &[u8], into: &mut [u8]) -> usize {
 }
 
 /// Reads as much of a file range as fits. Returns the number of bytes.
-fn read_prefix(file: &LocalFile, position: u64, length: u32, into: &mut [u8]) -> io::Result<usize> {
+fn read_prefix(file: &DynFile, position: u64, length: u32, into: &mut [u8]) -> io::Result<usize> {
     let want = into.len().min(length as usize);
     let error = match file.read_at(position, &mut into[..want]) {
         Ok(0) => truncated_error(),
@@ -277,8 +277,9 @@ fn read_prefix(file: &LocalFile, position: u64, length: u32, into: &mut [u8]) ->
 }
 
 /// The bytes of a small file range. One that cannot be read completely is sent as a file range, which fails.
-fn copy_of(file: &LocalFile, position: u64, length: u32) -> Option<Bytes> {
-    (length <= COPIED_FILE_BYTES_MAX).then(|| recent_reads::read(file, position, length as usize, Instant::now()))?
+fn copy_of(file: &DynFile, position: u64, length: u32) -> Option<Bytes> {
+    (length <= COPIED_FILE_BYTES_MAX)
+        .then(|| recent_reads::read(LocalFile::of(file), position, length as usize, Instant::now()))?
 }
 
 /// One write to the socket. Returns the bytes sent, or `None` if it would block. A write of less than `full_below` has
@@ -335,7 +336,7 @@ mod tests {
         std::fs::remove_file(&path).expect("it was made");
         assert!(!file.is_in_doubt());
         let mut outgoing = SendQueue::default();
-        let rest = vec![Part::File { file: file.clone(), position: 0, length: 20_000 }];
+        let rest = vec![Part::File { file: DynFile::new(file.clone()), position: 0, length: 20_000 }];
         outgoing.push(Frame { head: Bytes::new(), rest });
         let error = outgoing.flush(&stream).expect_err("it is open for writing alone");
         assert!(!is_peer_gone(&error), "{error}");

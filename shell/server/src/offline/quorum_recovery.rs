@@ -3,7 +3,6 @@
 use crate::config::{Address, Config};
 use crate::network::discovery;
 use crate::offline::inspect;
-use crate::storage::disk::LocalDisk;
 use broker::types::NodeId;
 use broker::{MetadataRepair, Recovery};
 
@@ -15,7 +14,7 @@ pub fn plan_metadata_repair(config: &Config) -> Result<Option<MetadataRepair>, S
 }
 
 /// The plan, which keeps the metadata directory locked, and the addresses of other voters that still accept connections.
-pub fn plan_recovery(config: &Config, lost: Option<&[i32]>) -> Result<(Recovery<LocalDisk>, Vec<Address>), String> {
+pub fn plan_recovery(config: &Config, lost: Option<&[i32]>) -> Result<(Recovery, Vec<Address>), String> {
     let disks = inspect::claim(&config.data_dirs)?;
     let lost = lost.map(|ids| ids.iter().copied().map(NodeId).collect());
     let plan = Recovery::plan(&disks, broker::controller_listener(&config.settings).as_ref(), lost)?;

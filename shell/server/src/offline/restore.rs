@@ -6,6 +6,7 @@ use crate::remote::{Location, ObjectBucket};
 use crate::runtime::clock::Clock;
 use crate::storage::disk::LocalDisk;
 pub use broker::config::REMOTE_TOPIC_ID as TOPIC_ID;
+use broker::log::DynDisk;
 use broker::remote::Parallel;
 pub use broker::remote::rehearsal::source as rehearsal_source;
 pub use broker::restore::{
@@ -79,7 +80,7 @@ pub fn apply(
     let disks = config
         .data_dirs
         .iter()
-        .map(|path| LocalDisk::claim(path))
+        .map(|path| LocalDisk::claim(path).map(|disk| DynDisk::new(&disk)))
         .collect::<Result<Vec<_>, _>>()
         .map_err(|error| error.to_string())?;
     disks.iter().try_for_each(broker::restore::check_empty)?;

@@ -17,7 +17,7 @@ pub fn describe_startup(config: &Config) -> Result<Vec<String>, String> {
     if let Some(image) = last_metadata(&present) {
         DowngradeGuard::new(config).check(&image)?;
     }
-    broker::describe_startup(start).map_err(|error| error.0)
+    broker::describe_startup(&start).map_err(|error| error.0)
 }
 
 fn open(path: &Path) -> Result<Result<DynDisk, broker::Missing>, String> {

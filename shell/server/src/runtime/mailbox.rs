@@ -1,7 +1,6 @@
 //! The messages that other threads send to a shard.
 
 use crate::network::listener::AcceptedConnection;
-use crate::storage::disk::LocalDisk;
 use broker::acl::AclIndex;
 use broker::types::ShardId;
 use broker::{AccessState, JobDone, MetricsSnapshot, Ticket};
@@ -20,7 +19,7 @@ pub enum Mail {
     Tick(Vec<ShardId>),
     JobDone {
         ticket: Ticket,
-        done: JobDone<LocalDisk>,
+        done: JobDone,
         memory: Option<crate::runtime::shard::JobMemory>,
     },
     /// The node cannot continue. The sender has logged why, or a job has panicked.

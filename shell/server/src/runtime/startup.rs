@@ -21,7 +21,7 @@ use crate::storage::disk::{DirectoryLock, LOCK, LocalDisk, Root, Unclaimed, mode
 use crate::storage::{mounts, write_back};
 use crate::zookeeper::metadata_store;
 use broker::founding::{FORMATTED, backed_up_cluster_id};
-use broker::log::Disk;
+use broker::log::{Disk, DynDisk};
 use broker::remote::{Bucket, rehearsal};
 use broker::types::{NodeId, Now, Text};
 use broker::{LogFields, Shard};
@@ -44,7 +44,7 @@ pub(super) struct Prepared {
     pub metadata_dir: Option<Arc<Root>>,
     pub locks: Vec<DirectoryLock>,
     pub clock: Clock,
-    pub shards: Vec<Shard<LocalDisk>>,
+    pub shards: Vec<Shard>,
     pub watchdog: Arc<Watchdog>,
 }
 
@@ -72,12 +72,11 @@ pub(super) fn prepare(config: &mut Config) -> Result<Prepared, String> {
     let peer = peer_listener.as_ref().and_then(|listener| listener.local_addr().ok());
     let listeners: Vec<TcpListener> = listeners.into_iter().chain(peer_listener).collect();
     let disks = config.data_dirs.iter().map(|path| claim(path)).collect::<Result<Vec<_>, String>>()?;
-    let data_dirs = disks
-        .iter()
-        .zip(&config.data_dirs)
-        .map(|(disk, given)| disk.as_ref().map_or_else(|_| given.clone(), |disk| disk.root().to_owned()));
+    let data_dirs = disks.iter().zip(&config.data_dirs).map(|(disk, given)| {
+        disk.as_ref().map_or_else(|_| given.clone(), |disk| LocalDisk::of(disk).root().to_owned())
+    });
     let data_dirs = data_dirs.collect();
-    let present: Vec<LocalDisk> = disks.iter().flatten().cloned().collect();
+    let present: Vec<DynDisk> = disks.iter().flatten().cloned().collect();
     limit_dirty_bytes(config, &present);
     let bucket =
         location.map(|location| open_bucket(config, location, &present, broker::is_new(&disks))).transpose()?;
@@ -128,7 +127,7 @@ pub(super) fn prepare(config: &mut Config) -> Result<Prepared, String> {
     let layout = broker::remote::Layout::within(budget.portion(broker::types::memory::Pool::Bucket));
     let storage = bucket.clone().map(|bucket| broker::remote::Storage::new(bucket, layout));
     loopback::mark(config, &present)?;
-    let booted = broker::boot_with_budget(start, storage, Arc::clone(&budget));
+    let booted = broker::boot(start, storage, Arc::clone(&budget));
     let mut booted = booted.inspect_err(|_| loopback::unmark_unused(&present)).map_err(|error| error.to_string())?;
     mounts::remember(config, loopback::is_open(config));
     close_directories(config, &present, bucket_dir.as_deref(), &booted.cluster_id);
@@ -141,7 +140,7 @@ pub(super) fn prepare(config: &mut Config) -> Result<Prepared, String> {
         logging::log(level, &text, &LogFields::default());
     }
     let watchdog = Arc::new(Watchdog {
-        latencies: present.iter().map(|disk| disk.latency().clone()).collect(),
+        latencies: present.iter().map(|disk| LocalDisk::of(disk).latency().clone()).collect(),
         advertised: booted.advertised.iter().map(|(host, port)| (host.to_string(), *port)).collect(),
         unreachable: Default::default(),
         tls_listeners: super::background::tls_listeners(config),
@@ -150,9 +149,9 @@ pub(super) fn prepare(config: &mut Config) -> Result<Prepared, String> {
         mirror: Arc::default(),
         startup_task: config.startup_task.clone(),
     });
-    let locks = present.iter().map(LocalDisk::lock).collect();
+    let locks = present.iter().map(LocalDisk::of).map(LocalDisk::lock).collect();
     let with_metadata = present.iter().find(|disk| broker::has_metadata(std::slice::from_ref(*disk)));
-    let metadata_dir = with_metadata.or(present.first()).map(LocalDisk::identity);
+    let metadata_dir = with_metadata.or(present.first()).map(LocalDisk::of).map(LocalDisk::identity);
     Ok(Prepared {
         node: booted.node_id,
         listeners,
@@ -168,12 +167,12 @@ pub(super) fn prepare(config: &mut Config) -> Result<Prepared, String> {
 }
 
 /// The parameters that follow from the configuration, with one shard, no listeners and no security.
-pub(crate) fn start_parameters<D: Disk>(
+pub(crate) fn start_parameters(
     config: &Config,
-    disks: Vec<Result<D, broker::Missing>>,
+    disks: Vec<Result<DynDisk, broker::Missing>>,
     join: &[Address],
     now: Now,
-) -> broker::Start<D> {
+) -> broker::Start {
     broker::Start {
         disks,
         settings: config.settings.clone(),
@@ -198,7 +197,7 @@ pub(crate) fn start_parameters<D: Disk>(
 fn open_bucket(
     config: &Config,
     location: Location,
-    disks: &[LocalDisk],
+    disks: &[DynDisk],
     is_new: bool,
 ) -> Result<Arc<ObjectBucket>, String> {
     if let Some(directory) = location.directory() {
@@ -226,8 +225,8 @@ fn open_bucket(
 }
 
 /// Call it only once the start is validated: a refused one may have named the wrong directory.
-fn close_directories(config: &Config, disks: &[LocalDisk], bucket_dir: Option<&Path>, cluster_id: &str) {
-    disks.iter().map(LocalDisk::root).for_each(modes::close_log_directory);
+fn close_directories(config: &Config, disks: &[DynDisk], bucket_dir: Option<&Path>, cluster_id: &str) {
+    disks.iter().map(LocalDisk::of).map(LocalDisk::root).for_each(modes::close_log_directory);
     let is_read_only = config.settings.get(setting!(broker::remote_storage::READ_ONLY));
     if let Some(bucket_dir) = bucket_dir.filter(|_| !is_read_only) {
         modes::close_in_bucket(bucket_dir, cluster_id);
@@ -270,7 +269,7 @@ fn must_agree_on_id(config: &Config, bucket: Option<&ObjectBucket>) -> Result<bo
 }
 
 /// Whether `kafka-storage format` has declared the cluster new. That holds for one start: `rm DIR/*` keeps hidden files.
-fn take_format_marker(disks: &[LocalDisk]) -> Result<bool, String> {
+fn take_format_marker(disks: &[DynDisk]) -> Result<bool, String> {
     let marked = Vec::from_iter(disks.iter().filter(|disk| disk.exists(FORMATTED)));
     for disk in &marked {
         disk.remove(FORMATTED).and_then(|()| disk.sync_folder("")).map_err(|error| error.message)?;
@@ -302,9 +301,9 @@ fn locked_directory(config: &Config) -> Option<String> {
 }
 
 /// Locks a log directory. Only a lock held by another process is an error: the broker handles failed directories.
-fn claim(path: &Path) -> Result<Result<LocalDisk, broker::Missing>, String> {
+fn claim(path: &Path) -> Result<Result<DynDisk, broker::Missing>, String> {
     match LocalDisk::claim(path) {
-        Ok(disk) => Ok(Ok(disk.made_private())),
+        Ok(disk) => Ok(Ok(DynDisk::new(&disk.made_private()))),
         Err(Unclaimed::Taken(reason)) => Err(format!("{reason}; stop it, or choose another --data-dir")),
         Err(Unclaimed::Unusable(reason)) => {
             // The canonical path that the directory would have if it existed.
@@ -316,14 +315,14 @@ fn claim(path: &Path) -> Result<Result<LocalDisk, broker::Missing>, String> {
     }
 }
 
-fn limit_dirty_bytes(config: &Config, disks: &[LocalDisk]) {
+fn limit_dirty_bytes(config: &Config, disks: &[DynDisk]) {
     let configured = u64::try_from(config.settings.get(setting!(write_back::SETTING))).unwrap_or(0);
     let limit = write_back::Limit::of(configured, disks.len().saturating_sub(config.metadata_apart.into()));
-    disks.iter().for_each(|disk| disk.limit_dirty_bytes(limit));
+    disks.iter().for_each(|disk| LocalDisk::of(disk).limit_dirty_bytes(limit));
 }
 
 /// The first connections, also those to other nodes, already need the dynamic key and trust stores.
-fn apply_stored_security(config: &mut Config, disks: &[LocalDisk]) -> Result<(), String> {
+fn apply_stored_security(config: &mut Config, disks: &[DynDisk]) -> Result<(), String> {
     if let Some(image) = last_metadata(disks) {
         DowngradeGuard::new(config).check(&image)?;
         config.warn(unenforced_acls(config, &image));

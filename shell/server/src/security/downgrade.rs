@@ -9,7 +9,7 @@
 
 use crate::config::{Config, DynamicSecurity, Listener, ZooKeeper, has_authorizer};
 use crate::zookeeper::metadata_store;
-use broker::log::Disk;
+use broker::log::DynDisk;
 use broker::types::{NodeId, SecurityProtocol};
 use broker::{HealthIssue, Image, ListenerValidator, Settings};
 use std::sync::Arc;
@@ -80,7 +80,7 @@ impl ListenerValidator for DowngradeGuard {
 }
 
 /// The metadata that a stopped node last knew: its log, or else its copy of the metadata in ZooKeeper.
-pub(crate) fn last_metadata<D: Disk>(disks: &[D]) -> Option<Image> {
+pub(crate) fn last_metadata(disks: &[DynDisk]) -> Option<Image> {
     if broker::has_metadata(disks) { broker::stored_metadata(disks) } else { broker::copied_metadata(disks) }
 }
 

@@ -5,7 +5,7 @@ use crate::platform::descriptors::Descriptor;
 use crate::storage::disk::disk_error;
 use crate::storage::disk_latency::{Call, DiskLatency};
 use crate::storage::write_back::PacedFile;
-use broker::log::{DiskFile, DiskResult};
+use broker::log::{DiskFile, DiskResult, DynFile};
 use broker::types::Timestamp;
 use rustix::io::{Errno, pread, pwritev};
 use std::fs::File;
@@ -49,6 +49,11 @@ struct Inner {
 }
 
 impl LocalFile {
+    /// Borrows the file behind a handle from the broker, without allocating.
+    pub(crate) fn of(file: &DynFile) -> &LocalFile {
+        file.downcast_ref().expect("the server boots the broker with local disks only")
+    }
+
     pub(crate) fn new(paced: Arc<PacedFile>, path: PathBuf, latency: Arc<DiskLatency>) -> LocalFile {
         static OPENED: AtomicUsize = AtomicUsize::new(0);
         let inner = Inner {

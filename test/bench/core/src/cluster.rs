@@ -49,15 +49,15 @@ pub struct Cluster {
     observations: Vec<MetricsSnapshot>,
     /// By broker.
     accepted: Vec<u16>,
-    inputs: VecDeque<(Place, Input<MemoryDisk>)>,
+    inputs: VecDeque<(Place, Input)>,
     /// The shard that serves each connection, and the link of the broker that opened it.
     connections: Vec<(Place, Option<(Place, LinkId)>)>,
     links: BTreeMap<(Place, LinkId), ConnId>,
 }
 
 struct Running {
-    shard: Shard<MemoryDisk>,
-    inbox: Inbox<MemoryDisk>,
+    shard: Shard,
+    inbox: Inbox,
     wake_at: Option<Instant>,
 }
 
@@ -98,7 +98,8 @@ impl Cluster {
             join_cluster_id,
             ..in_memory::standalone(disks, settings, listeners, self.now)
         };
-        let booted = in_memory::boot(start).expect("an empty disk is valid");
+        let memory = broker::embedded_budget(&start.settings);
+        let booted = broker::boot(start, None, memory).expect("an empty disk is valid");
         for (shard, state) in (0..).zip(booted.shards) {
             self.shards
                 .insert(Place { broker, shard }, Running { shard: state, inbox: Inbox::default(), wake_at: None });
@@ -169,13 +170,13 @@ impl Cluster {
         }
     }
 
-    fn handle(&mut self, place: Place, input: Input<MemoryDisk>, out: &mut Outbox<MemoryDisk>) {
+    fn handle(&mut self, place: Place, input: Input, out: &mut Outbox) {
         let Running { shard, wake_at, .. } = self.shards.get_mut(&place).expect("it was booted");
         let mut input = Some(input);
         // Only the last broker's shards are counted apart.
         let label = if place.broker + 1 == self.shape.brokers { place.shard } else { 0 };
-        callgrind::count_for(label, &mut || in_memory::handle(shard, self.now, input.take().expect("one call"), out));
-        let before = std::mem::replace(wake_at, in_memory::next_wake(shard));
+        callgrind::count_for(label, &mut || shard.handle(self.now, input.take().expect("one call"), out));
+        let before = std::mem::replace(wake_at, shard.next_wake());
         if before != *wake_at {
             before.inspect(|at| _ = self.timers.remove(&(*at, place)));
             self.timers.extend(wake_at.map(|at| (at, place)));
@@ -201,7 +202,7 @@ impl Cluster {
         self.now = Now { at, wall: Timestamp(self.now.wall.0 + elapsed_ms) };
     }
 
-    fn execute(&mut self, place: Place, output: Output<MemoryDisk>) {
+    fn execute(&mut self, place: Place, output: Output) {
         match output {
             Output::Send { connection, frame } => {
                 let frame = in_memory::read_frame(&frame).expect("the disks have no faults").slice(4..);
@@ -225,7 +226,7 @@ impl Cluster {
                 self.inputs.push_back((self.ends(connection).0, Input::Closed { connection }));
             }
             Output::Job { ticket, job } => {
-                self.inputs.push_back((place, Input::JobDone { ticket, done: in_memory::run(job) }));
+                self.inputs.push_back((place, Input::JobDone { ticket, done: job.run() }));
             }
             Output::ToShard { message: Message::WakeFetches, .. } => self.waking.push_back(place),
             Output::ToShard { to, message } => {

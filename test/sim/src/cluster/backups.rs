@@ -10,7 +10,7 @@ use crate::scenario::Sim;
 use crate::tiered::entries;
 use broker::remote::{Manifest, MemoryBucket, ObjectId, PartitionKeys, View, offline};
 use broker::restore::{Depth, Mode, Options, PartitionReport, Restore, Selection};
-use log::MemoryDisk;
+use log::{DynDisk, MemoryDisk};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use types::{NodeId, Rng, TopicPartition};
@@ -60,7 +60,7 @@ impl Rehearsal {
     fn apply(&self, world: &Sim) -> (BTreeSet<u64>, Positions) {
         let (bucket, before, mut numbers) = (&*self.bucket, self.bucket.objects().clone(), BTreeSet::new());
         let applied = self.restore.apply(
-            (&MemoryDisk::new(0), NodeId(1)),
+            (&DynDisk::new(&MemoryDisk::new(0)), NodeId(1)),
             &self.reports,
             Mode::Replace,
             world.now(),

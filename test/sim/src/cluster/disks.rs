@@ -5,7 +5,7 @@ use crate::mix::Part;
 use crate::node::Crash;
 use crate::scenario::Sim;
 use broker::{PartitionFate, Recovery};
-use log::MemoryDisk;
+use log::{DynDisk, MemoryDisk};
 
 /// A voter that has caught up on an empty disk can vote again within this time.
 pub(super) const VOTE_RESTORED_MS: u64 = 6_000;
@@ -62,8 +62,8 @@ impl Cluster {
         (1..3).for_each(|next| self.replace_disk(world, (survivor + next) % 3));
         world.run(world.now().at.plus_ms(self.scenario.rng.below(4_000)));
         self.crash_one(world, survivor, Crash::Kill);
-        let plan =
-            Recovery::plan(&world.processes[survivor].program.disks, None, None).expect("the survivor has a log");
+        let plan = Recovery::plan(&DynDisk::all(&world.processes[survivor].program.disks), None, None)
+            .expect("the survivor has a log");
         assert!(plan.partitions.iter().all(|(_, fate)| *fate != PartitionFate::Behind), "{:?}", plan.partitions);
         plan.apply().expect("the disk has space");
         world.trace.say(world.now().at, format_args!("the quorum is recovered from process {survivor}"));

@@ -45,7 +45,7 @@ pub(super) fn newest_image(world: &Sim) -> Option<&Image> {
 }
 
 /// The first shard of the running node that has the newest metadata.
-pub(super) fn newest_shard(world: &Sim) -> Option<&broker::Shard<MemoryDisk>> {
+pub(super) fn newest_shard(world: &Sim) -> Option<&broker::Shard> {
     world.processes.iter().filter_map(|it| Some(it.first_shard()?.shard())).max_by_key(|shard| shard.image().offset)
 }
 

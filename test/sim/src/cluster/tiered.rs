@@ -11,7 +11,7 @@ use crate::tiered::{Audit, BACKED_UP, FaultyBucket, History, Limit, Plan, Shared
 use broker::remote::Layout;
 use broker::restore::{Mode, Options, Restore, Selection};
 use client::ProducerOptions;
-use log::Disk;
+use log::{Disk, DynDisk};
 use std::cell::RefCell;
 use std::rc::Rc;
 use std::sync::Arc;
@@ -285,7 +285,7 @@ impl Cluster {
         assert!(reports.iter().all(|it| it.damage.is_empty() || it.topic == TEMPORARY), "{reports:?}");
         world.trace.say(world.now().at, format_args!("the cluster is restored: {reports:?}"));
         let (first, now) = (pick(&mut self.scenario.rng, &[0, world.processes.len() - 1]), world.now());
-        let target = (&world.processes[first].program.disks[0], node(first));
+        let target = (&DynDisk::new(&world.processes[first].program.disks[0]), node(first));
         restore.apply(target, &reports, Mode::Replace, now, &mut self.scenario.rng).expect("the disk is empty");
         bucket.state().paths.restores += 1;
         self.scenario.oracle.borrow_mut().forget_cluster();
@@ -366,5 +366,7 @@ fn check_audit(history: &History, audit: &Audit) {
 fn has_remote_records(world: &Sim) -> bool {
     let directory = format!("{TIERED}-0");
     let mut disks = world.processes.iter().flat_map(|process| &process.program.disks);
-    disks.any(|disk| disk.exists(&directory) && log::has_remote_records(disk, &directory).unwrap_or(false))
+    disks.any(|disk| {
+        disk.exists(&directory) && log::has_remote_records(&DynDisk::new(disk), &directory).unwrap_or(false)
+    })
 }

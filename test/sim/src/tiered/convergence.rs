@@ -5,7 +5,7 @@ use super::{Audit, BACKED_UP, History, Limit, Scan, TIERED, entries};
 use broker::remote::Manifest;
 use broker::remote::cluster::created_at;
 use broker::restore::{Options, Restore, Selection};
-use log::MemoryDisk;
+use log::{DynDisk, MemoryDisk};
 use std::collections::{BTreeMap, BTreeSet};
 use types::{Offset, TopicPartition};
 
@@ -81,9 +81,9 @@ impl History {
                 files.iter().filter_map(|(path, bytes)| Some((segment(path)?, bytes.as_slice()))).collect();
             let is_tiered = topic == TIERED && self.is_tiered != Some(false);
             if !is_tiered
-                && disks
-                    .iter()
-                    .any(|disk| log::has_remote_records(disk, directory.trim_end_matches('/')).unwrap_or(false))
+                && disks.iter().any(|disk| {
+                    log::has_remote_records(&DynDisk::new(disk), directory.trim_end_matches('/')).unwrap_or(false)
+                })
             {
                 problems.push(format!("{directory} has remote records"));
             }

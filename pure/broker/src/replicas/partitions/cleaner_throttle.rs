@@ -11,7 +11,7 @@ use crate::interface::Message;
 use crate::interface::job::{CompactionStep, Job, JobFor};
 use crate::replicas::retention_pause;
 use crate::replicas::table::Table;
-use log::{CleanMemory, CleanProgress, Compaction, DynDisk};
+use log::{CleanMemory, CleanProgress, Compaction};
 use std::collections::BTreeMap;
 use std::ops::Bound;
 use std::sync::atomic::Ordering;
@@ -50,7 +50,7 @@ enum State {
 
 /// A compaction that has its memory.
 struct Admitted {
-    compaction: Box<Compaction<DynDisk>>,
+    compaction: Box<Compaction>,
     memory: Lease,
 }
 
@@ -98,7 +98,7 @@ impl CleanerThrottle {
         &mut self,
         context: &Context,
         table: &mut Table,
-        (progress, bytes): (CleanProgress<DynDisk>, u64),
+        (progress, bytes): (CleanProgress, u64),
     ) -> Option<(TopicPartition, log::JobDone)> {
         let State::Running { partition, since, step_rate, memory } = std::mem::take(&mut self.state) else {
             unreachable!("a step was running")

@@ -4,7 +4,7 @@ use super::retention_slices::SEGMENTS_PER_SLICE;
 use crate::context::{Context, Deadline};
 use crate::interface::job::{Job, JobFor};
 use crate::replicas::{Event, Replicas};
-use log::{CleanProgress, Disk, DynDisk};
+use log::{CleanProgress, Disk};
 use types::{Offset, TopicPartition};
 
 /// The longest interval between two maintenance runs of an active partition.
@@ -144,7 +144,7 @@ impl Replicas {
         self.work.retention.plan_next(context);
     }
 
-    pub(crate) fn compaction_step_done(&mut self, context: &mut Context, step: (CleanProgress<DynDisk>, u64)) {
+    pub(crate) fn compaction_step_done(&mut self, context: &mut Context, step: (CleanProgress, u64)) {
         if let Some((partition, done)) = self.work.cleaner.end_step(context, &mut self.table, step) {
             self.partition_job_done(context, partition, done);
         }

@@ -7,7 +7,6 @@ use crate::requests::connections::Connections;
 use crate::requests::quotas::{Client, Quotas};
 use crate::requests::throttle_time::ThrottleTimeField;
 use crate::requests::{ReadHeader, Request};
-use log::Disk;
 use metadata::quotas::Limit;
 use types::Now;
 use wire::ApiKey;
@@ -116,7 +115,7 @@ pub(crate) struct LateThrottle {
 }
 
 impl LateThrottle {
-    pub fn apply<D: Disk>(&self, out: &mut Outbox<D>) {
+    pub fn apply(&self, out: &mut Outbox) {
         for output in &mut out.outputs {
             if let Output::Send { connection, frame } = output
                 && *connection == self.connection

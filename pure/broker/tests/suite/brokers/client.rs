@@ -4,7 +4,6 @@ use super::network::{Delivery, loopback};
 use super::{Brokers, PORT, index};
 use broker::{ConnId, Input};
 use bytes::Bytes;
-use log::MemoryDisk;
 use std::collections::VecDeque;
 use types::Text;
 use types::codec::Reader;
@@ -150,7 +149,7 @@ impl Brokers {
     }
 
     /// Queues an input for a shard.
-    pub fn push(&mut self, shard: usize, input: Input<MemoryDisk>) {
+    pub fn push(&mut self, shard: usize, input: Input) {
         if let Input::Opened { connection, .. } = &input {
             self.network.register(*connection, (0, shard));
         }

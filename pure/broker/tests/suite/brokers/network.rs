@@ -4,7 +4,6 @@ use super::{Brokers, FIRST_PORT, Place};
 use broker::in_memory::Event;
 use broker::{ConnId, Input, LinkId};
 use bytes::Bytes;
-use log::MemoryDisk;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use types::Instant;
@@ -25,7 +24,7 @@ pub struct Network {
 }
 
 pub enum Delivery {
-    Input(Place, Input<MemoryDisk>),
+    Input(Place, Input),
     /// Without its length prefix.
     Request(ConnId, Bytes),
     Response(ConnId, Bytes),

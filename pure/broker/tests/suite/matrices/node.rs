@@ -202,7 +202,7 @@ impl Process {
         process
     }
 
-    fn broadcast(&mut self, input: impl Fn() -> Input<MemoryDisk>) {
+    fn broadcast(&mut self, input: impl Fn() -> Input) {
         (0..self.driver.shard_count()).for_each(|shard| self.driver.push(shard, input()));
     }
 

@@ -8,7 +8,7 @@ use crate::directories::delete_records;
 use crate::share_partitions::queue::{Queue, create_topic, message};
 use broker::restore::{Depth, Mode, Options, PartitionReport, Restore, Selection};
 use bytes::Bytes;
-use log::MemoryDisk;
+use log::{DynDisk, MemoryDisk};
 use metadata::upgrade;
 use types::{ErrorCode, NodeId, Offset, Rng};
 
@@ -37,7 +37,9 @@ pub fn plan_at(brokers: &Brokers, point: Option<types::Timestamp>) -> (Restore, 
 pub fn restore_at(brokers: &mut Brokers, point: Option<types::Timestamp>) -> &mut Brokers {
     brokers.kill(1);
     let ((restore, reports), disk) = (plan_at(brokers, point), MemoryDisk::new(99).named(ROOTS[0]));
-    restore.apply((&disk, NodeId(1)), &reports, Mode::Replace, brokers.now, &mut Rng::new(brokers.now.at.0)).unwrap();
+    restore
+        .apply((&DynDisk::new(&disk), NodeId(1)), &reports, Mode::Replace, brokers.now, &mut Rng::new(brokers.now.at.0))
+        .unwrap();
     brokers.disks[0] = vec![disk];
     brokers
 }
@@ -66,7 +68,7 @@ pub fn restore_disk(brokers: &mut Brokers, selection: Selection, mode: Mode) {
     brokers.kill(1);
     let ((restore, reports), disk) = (plan(brokers, selection), MemoryDisk::new(99).named(ROOTS[0]));
     restore
-        .apply((&disk, NodeId(1)), &reports, mode, brokers.now, &mut Rng::new(brokers.now.at.0))
+        .apply((&DynDisk::new(&disk), NodeId(1)), &reports, mode, brokers.now, &mut Rng::new(brokers.now.at.0))
         .expect("the disk is empty");
     brokers.disks[0] = vec![disk];
 }
@@ -222,7 +224,8 @@ fn a_used_directory_and_a_partial_replacement_are_refused() {
     let mut brokers = start(FREQUENT_UPLOADS, &[TIERED]);
     let only = |topic: &str| Selection { topics: [topic.to_owned()].into(), ..Selection::default() };
     let (restore, reports) = plan(brokers.offload(1), only("t"));
-    let apply = |disk, mode| restore.apply((disk, NodeId(1)), &reports, mode, brokers.now, &mut Rng::new(1));
+    let apply =
+        |disk, mode| restore.apply((&DynDisk::new(disk), NodeId(1)), &reports, mode, brokers.now, &mut Rng::new(1));
     let empty = MemoryDisk::new(1);
     assert!(apply(&empty, Mode::Replace).is_err_and(|error| error.contains("cannot replace its source")));
     assert!(empty.files().is_empty());
@@ -261,7 +264,7 @@ fn a_recovered_quorum_adopts_the_records_that_its_survivor_missed() {
     assert_eq!(produce(brokers.offload(0).offload(0)), ErrorCode::NONE);
     brokers.offload(0).kill(2);
     brokers.kill(3);
-    let recovery = broker::Recovery::plan(&brokers.disks[0], None, None).unwrap();
+    let recovery = broker::Recovery::plan(&DynDisk::all(&brokers.disks[0]), None, None).unwrap();
     // Its own metadata still shows it in the ISR.
     assert_eq!(recovery.partitions, [("t-0".to_owned(), broker::PartitionFate::Intact)]);
     recovery.apply().unwrap();

@@ -7,7 +7,7 @@ use super::restore::{FREQUENT_UPLOADS, confirm, damage, plan_at, restore_at};
 use crate::brokers::Brokers;
 use crate::directories::{delete_records, produce};
 use crate::share_partitions::queue::{Queue, cluster, create_topic, message};
-use log::Disk;
+use log::{Disk, DynDisk};
 use metadata::config::ResourceKind::Topic;
 use remote::offline::{Depth, Objects, Plan, Target};
 use remote::{Parallel, PartitionKeys};
@@ -641,7 +641,7 @@ fn a_point_is_exact_across_a_quorum_recovery() {
         let point = point_before(brokers.offload(3), |brokers| {
             brokers.offload(written_before);
             (1..=3).for_each(|node| brokers.kill(node));
-            broker::Recovery::plan(&brokers.disks[0], None, None).unwrap().apply().unwrap();
+            broker::Recovery::plan(&DynDisk::all(&brokers.disks[0]), None, None).unwrap().apply().unwrap();
             brokers.reboot();
             brokers.offload(2);
         });

@@ -3,6 +3,7 @@
 use super::fixture::*;
 use crate::brokers::Brokers;
 use crate::share_partitions::queue::{Queue, alter_configs, cluster, create_topic, message};
+use log::DynDisk;
 use metadata::config::ResourceKind::{Broker, Topic};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use types::ErrorCode;
@@ -150,7 +151,7 @@ fn own_tiered_topics_need_the_bucket_and_block_a_rollback_until_they_are_recalle
     let mut brokers = start(&[], &[TIERED, KEEPS_ACTIVE]);
     brokers.offload(7).stop(1);
     let disk = brokers.disks[0][0].clone();
-    let found = broker::inspect(&brokers.disks[0]).unwrap();
+    let found = broker::inspect(&DynDisk::all(&brokers.disks[0])).unwrap();
     assert_eq!(found.refuse_tiered(), Ok(()));
     assert!(found.refuse_remote().is_err_and(|error| error.contains("which Kafka cannot read: t.")));
     let failure =
@@ -165,7 +166,7 @@ fn own_tiered_topics_need_the_bucket_and_block_a_rollback_until_they_are_recalle
     brokers.reboot();
     assert_eq!(brokers.consume(), Vec::from_iter(0..7));
     brokers.stop(1);
-    assert_eq!(broker::inspect(&brokers.disks[0]).unwrap().refuse_remote(), Ok(()));
+    assert_eq!(broker::inspect(&DynDisk::all(&brokers.disks[0])).unwrap().refuse_remote(), Ok(()));
 }
 
 #[test]
@@ -262,6 +263,6 @@ fn a_restored_node_blocks_a_rollback_before_its_first_start() {
     let mut brokers = start(super::restore::FREQUENT_UPLOADS, &[]);
     brokers.offload(3).offload(0);
     super::restore::restore_disk(&mut brokers, Default::default(), broker::restore::Mode::Replace);
-    let error = broker::takeover::inspect(&brokers.disks[0]).unwrap().refuse_remote().unwrap_err();
+    let error = broker::takeover::inspect(&DynDisk::all(&brokers.disks[0])).unwrap().refuse_remote().unwrap_err();
     assert!(error.contains("only in the bucket, which Kafka cannot read: t."), "{error}");
 }

@@ -4,7 +4,7 @@ use crate::brokers::Brokers;
 use crate::directories::{create, fetch, produce};
 use crate::share_partitions::queue::alter_configs;
 use broker::MetadataRepair;
-use log::{Disk, MemoryDisk};
+use log::{Disk, DynDisk, MemoryDisk};
 use metadata::config::{Resource, ResourceKind};
 use metadata::{Image, Record};
 use types::{ErrorCode, Rng};
@@ -41,7 +41,7 @@ fn start(layout: Layout) -> Brokers {
 
 /// Returns whether there was damage.
 fn repair(disk: &MemoryDisk) -> Result<bool, String> {
-    let plan = MetadataRepair::plan(std::slice::from_ref(disk), &[], None)?;
+    let plan = MetadataRepair::plan(&[DynDisk::new(disk)], &[], None)?;
     Ok(plan.map(|plan| plan.apply()).transpose()?.is_some())
 }
 
@@ -53,7 +53,7 @@ fn files(disk: &MemoryDisk) -> Vec<(String, Vec<u8>)> {
 
 fn image(disk: &MemoryDisk) -> Image {
     let records = Vec::from_iter(
-        quorum::read_at_rest(disk)
+        quorum::read_at_rest(&DynDisk::new(disk))
             .expect("the log is intact")
             .into_iter()
             .map(|it| Record::decode(it).expect("the log is intact")),

@@ -5,17 +5,17 @@ use log::repair::{self, Action, Step};
 
 impl Checkpoint {
     /// That of a log which a broker has closed for a repair.
-    fn closed(log: &Log<MemoryDisk>) -> Checkpoint {
+    fn closed(log: &Log) -> Checkpoint {
         let mut closed = Checkpoint::of(log, false);
         closed.evidence.summary = closed.evidence.summary.map(Summary::interrupted);
         closed
     }
 
-    pub(super) fn give_up(&self, disk: &MemoryDisk) -> Log<MemoryDisk> {
+    pub(super) fn give_up(&self, disk: &MemoryDisk) -> Log {
         Checkpoint::closed(&self.serve(disk, Trust::Stopped).unwrap()).give_up_offline(disk)
     }
 
-    fn give_up_offline(self, disk: &MemoryDisk) -> Log<MemoryDisk> {
+    fn give_up_offline(self, disk: &MemoryDisk) -> Log {
         let step = |action| {
             let recovery = self.recovery(disk, config(), Trust::Killed);
             Step { recovery, evidence: self.evidence, fingerprints: self.list.clone(), action }
@@ -29,7 +29,7 @@ impl Checkpoint {
 }
 
 /// The offsets that a `read_committed` consumer gets from reading each segment with one fetch.
-pub(super) fn committed(log: &mut Log<MemoryDisk>) -> BTreeSet<Offset> {
+pub(super) fn committed(log: &mut Log) -> BTreeSet<Offset> {
     let (mut from, mut offsets) = (log.start_offset(), BTreeSet::new());
     while from < log.end_offset() {
         let piece = log
@@ -137,7 +137,7 @@ impl Damaged {
         Damaged { files, checkpoint, committed, required }
     }
 
-    fn check(&self, disk: &MemoryDisk, log: &mut Log<MemoryDisk>, case: &str) {
+    fn check(&self, disk: &MemoryDisk, log: &mut Log, case: &str) {
         // A new replica has only the batches to go by.
         let mut copy = files(disk);
         copy.retain(|path, _| !path.ends_with(".snapshot") && !path.ends_with(".txnindex"));

@@ -1,6 +1,7 @@
 //! Damage to base offsets and leader epochs, which no checksum covers, in a replicated log whose checkpoint predates its records.
 
 use super::*;
+use log::DynDisk;
 use log::repair::{Action, Salvage, Salvaged, Step, Survey, Wanted};
 
 const FIRST: &str = "t-0/00000000000000000000.log";
@@ -87,7 +88,7 @@ fn surveyed(files: &Files, epoch: i32) -> String {
 
 pub(super) fn salvage(source: &Writer, wanted: &Wanted) -> Salvaged {
     let job = Salvage {
-        disk: source.disk.clone(),
+        disk: DynDisk::new(&source.disk),
         identity: identity(),
         start_offset: Offset::ZERO,
         is_start_outdated: false,

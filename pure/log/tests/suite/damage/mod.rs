@@ -12,8 +12,8 @@ mod segment_list;
 use expect_test::expect;
 use log::repair::{Progress, ScrubCursor};
 use log::{
-    Cleanup, Config, Disk, DiskFile, Error, ErrorKind, Evidence, Fault, Identity, Log, MemoryDisk, Operation, Origin,
-    Range, Reason, Recovery, Resume, SegmentList, Span, Summary, Trust,
+    Cleanup, Config, Disk, DiskFile, DynDisk, Error, ErrorKind, Evidence, Fault, Identity, Log, MemoryDisk, Operation,
+    Origin, Range, Reason, Recovery, Resume, SegmentList, Span, Summary, Trust,
 };
 use record::{Batches, Builder, EndTransaction, Rules, Template};
 use std::collections::{BTreeMap, BTreeSet};
@@ -44,7 +44,7 @@ struct Checkpoint {
 }
 
 impl Checkpoint {
-    fn of(log: &Log<MemoryDisk>, is_final: bool) -> Checkpoint {
+    fn of(log: &Log, is_final: bool) -> Checkpoint {
         let summary = Some(Summary::decode(&log.summary().encode()).unwrap());
         Checkpoint {
             list: SegmentList::decode(&log.segment_list().encode()).unwrap(),
@@ -55,18 +55,22 @@ impl Checkpoint {
         }
     }
 
-    fn recovery(&self, disk: &MemoryDisk, config: Config, trust: Trust) -> Recovery<MemoryDisk> {
+    fn recovery(&self, disk: &MemoryDisk, config: Config, trust: Trust) -> Recovery {
         let Checkpoint { recovery_point, start_offset, cleaned_to, .. } = *self;
         let (disk, config) = (disk.clone(), Arc::new(config));
-        Recovery { disk, identity: identity(), config, now: NOW, trust, recovery_point, start_offset, cleaned_to }
+        Recovery {
+            disk: DynDisk::new(&disk),
+            identity: identity(),
+            config,
+            now: NOW,
+            trust,
+            recovery_point,
+            start_offset,
+            cleaned_to,
+        }
     }
 
-    fn recover(
-        &self,
-        disk: &MemoryDisk,
-        config: Config,
-        trust: Trust,
-    ) -> Result<(Log<MemoryDisk>, log::Report), Error> {
+    fn recover(&self, disk: &MemoryDisk, config: Config, trust: Trust) -> Result<(Log, log::Report), Error> {
         let (mut log, report) = self.recovery(disk, config, trust).run(self.evidence, &self.list, None)?;
         log.set_high_watermark(log.end_offset());
         Ok((log, report))
@@ -75,7 +79,7 @@ impl Checkpoint {
 
 struct Writer {
     disk: MemoryDisk,
-    log: Log<MemoryDisk>,
+    log: Log,
     epoch: i32,
     sequences: BTreeMap<i64, i32>,
 }
@@ -83,7 +87,7 @@ struct Writer {
 impl Writer {
     fn new(seed: u64) -> Writer {
         let disk = MemoryDisk::new(seed);
-        let log = Log::create(disk.clone(), identity(), Arc::new(config()), NOW);
+        let log = Log::create(DynDisk::new(&disk), identity(), Arc::new(config()), NOW);
         Writer { disk, log, epoch: 0, sequences: BTreeMap::new() }
     }
 
@@ -139,7 +143,7 @@ fn template(producer: i64) -> Template {
     Template { producer_id: ProducerId(producer), producer_epoch: ProducerEpoch(0), ..Template::default() }
 }
 
-fn tick(log: &mut Log<MemoryDisk>, now: Now) -> Result<(), Error> {
+fn tick(log: &mut Log, now: Now) -> Result<(), Error> {
     let mut jobs = Vec::new();
     log.tick(now, &mut jobs)?;
     while let Some(job) = jobs.pop() {
@@ -227,7 +231,7 @@ impl Subject {
         self.files.keys().filter(|path| path.ends_with(suffix)).collect()
     }
 
-    fn open(&self, disk: &MemoryDisk) -> Result<Log<MemoryDisk>, Error> {
+    fn open(&self, disk: &MemoryDisk) -> Result<Log, Error> {
         let (mut log, _) = self.checkpoint.recover(disk, config(), self.trust)?;
         tick(&mut log, NOW)?;
         Ok(log)
@@ -303,7 +307,7 @@ struct View {
 
 impl View {
     /// Applies retention, so the log is empty afterwards.
-    fn of(log: &mut Log<MemoryDisk>) -> Result<View, Error> {
+    fn of(log: &mut Log) -> Result<View, Error> {
         let (start, end) = (log.start_offset(), log.end_offset());
         let mut view = View { offsets: (start, log.first_unstable_offset(), end), ..View::default() };
         for from in (start.0..end.0).map(Offset) {
@@ -329,7 +333,7 @@ fn times() -> impl Iterator<Item = Timestamp> + Clone {
 }
 
 /// An entry of `View::fetches`.
-fn fetch(log: &mut Log<MemoryDisk>, from: Offset) -> Result<Option<(Vec<u8>, bool)>, Error> {
+fn fetch(log: &mut Log, from: Offset) -> Result<Option<(Vec<u8>, bool)>, Error> {
     let Some(piece) = log.read(&Range { from, upper: log.end_offset(), max_bytes: 250, min_one_batch: true })? else {
         return Ok(None);
     };
@@ -428,7 +432,7 @@ fn damage_after_a_kill_is_harmless_or_reported() {
 
 #[test]
 fn no_decision_rests_on_a_damaged_header() {
-    type Use = fn(&mut Log<MemoryDisk>) -> Result<(), Error>;
+    type Use = fn(&mut Log) -> Result<(), Error>;
     let read: Use =
         |log| log.read(&Range { from: Offset(3), upper: Offset(6), max_bytes: 1, min_one_batch: true }).map(drop);
     let truncate: Use = |log| log.discard(NOW, Span::From(Offset(4)), Reason::Move);
@@ -653,7 +657,7 @@ fn with_leading_markers(producer: i64, count: usize) -> Writer {
 
 const AFTER_MARKERS: &str = "t-0/00000000000000000011.log";
 
-fn scrub_error(log: &Log<MemoryDisk>) -> Option<Error> {
+fn scrub_error(log: &Log) -> Option<Error> {
     let mut cursor = ScrubCursor::at(Offset(0));
     loop {
         match log.scrubbed(log.scrub(cursor)?.run()) {

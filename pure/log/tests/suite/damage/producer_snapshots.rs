@@ -33,11 +33,11 @@ fn with_deleted_producers() -> Writer {
     writer
 }
 
-fn producers(log: &Log<MemoryDisk>) -> Vec<(ProducerId, log::Producer)> {
+fn producers(log: &Log) -> Vec<(ProducerId, log::Producer)> {
     log.producers().map(|(id, producer)| (id, producer.clone())).collect()
 }
 
-fn sequences(log: &Log<MemoryDisk>) -> Vec<(ProducerId, ProducerEpoch, Sequence, Option<Offset>)> {
+fn sequences(log: &Log) -> Vec<(ProducerId, ProducerEpoch, Sequence, Option<Offset>)> {
     log.producers().map(|(id, it)| (id, it.epoch, it.last_sequence(), it.transaction_start)).collect()
 }
 
@@ -113,7 +113,7 @@ fn damage(disk: &MemoryDisk, offset: Offset) {
 }
 
 /// Repairs a replica of `source` on `disk`, and opens it.
-fn repaired(disk: &MemoryDisk, source: &Writer) -> Log<MemoryDisk> {
+fn repaired(disk: &MemoryDisk, source: &Writer) -> Log {
     let checkpoint = Checkpoint::of(&source.log, false);
     let checkpoint = Checkpoint { evidence: Evidence { is_only_replica: false, ..checkpoint.evidence }, ..checkpoint };
     let step = |action| step_with((&checkpoint, Trust::Killed), disk, source.epoch, action);

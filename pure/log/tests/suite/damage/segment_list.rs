@@ -39,12 +39,12 @@ impl Writer {
 
 impl Checkpoint {
     /// Opens the log as a broker does, and again after each finding of a scrub.
-    pub(super) fn serve(&self, disk: &MemoryDisk, trust: Trust) -> Result<Log<MemoryDisk>, Error> {
+    pub(super) fn serve(&self, disk: &MemoryDisk, trust: Trust) -> Result<Log, Error> {
         self.clone().serve_and_update(disk, trust)
     }
 
     /// As `serve`. It becomes the checkpoint of the last attempt.
-    pub(super) fn serve_and_update(&mut self, disk: &MemoryDisk, trust: Trust) -> Result<Log<MemoryDisk>, Error> {
+    pub(super) fn serve_and_update(&mut self, disk: &MemoryDisk, trust: Trust) -> Result<Log, Error> {
         let (mut log, _) = self.recovery(disk, config(), trust).run_despite_damage(self.evidence, &self.list)?;
         log.set_high_watermark(log.end_offset());
         let Some(error) = scrub_error(&log) else { return Ok(log) };
@@ -131,7 +131,7 @@ fn no_flipped_bit_in_a_header_cuts_off_the_intact_batch_behind_it() {
 }
 
 /// Whether all records that the log serves below offset 11 are in a batch of `intact`, with the same header.
-fn serves_own_batches(log: &mut Log<MemoryDisk>, intact: &[u8]) -> bool {
+fn serves_own_batches(log: &mut Log, intact: &[u8]) -> bool {
     let is_own = |batch: &[u8]| record::Batches::new(intact).flatten().any(|(_, own)| own == batch);
     let served = Vec::from_iter((0..11).filter_map(|from| fetch(log, Offset(from)).ok()?).flat_map(|it| it.0));
     let mut batches = record::Batches::new(&served).flatten();
@@ -152,7 +152,7 @@ fn no_flip_moves_a_batch_into_offsets_that_are_known_to_be_damaged() {
         [0, 1, 2, 4, 5, 6].into_iter().for_each(damage);
         let log = checkpoint.serve(&disk, Trust::Stopped).unwrap();
         assert_eq!(log.damaged_offsets(), [Offset(0)..Offset(3), Offset(4)..Offset(7)]);
-        let restarted = |log: &Log<MemoryDisk>| {
+        let restarted = |log: &Log| {
             let stored = Checkpoint::of(log, true);
             Checkpoint { list: SegmentList::decode(&stored.list.encode()).unwrap(), ..stored }
         };
@@ -191,7 +191,7 @@ fn after_damages(damages: &[Damage]) -> Vec<std::ops::Range<i64>> {
     }
     let (mut checkpoint, intact) = (writer.close(), files(&writer.disk));
     let (disk, size) = (disk_with(&intact), record::Header::parse(&intact[FIRST]).unwrap().size_bytes());
-    let assert_own_batches = |log: &mut Log<MemoryDisk>| {
+    let assert_own_batches = |log: &mut Log| {
         let served = Vec::from_iter((0..80).filter_map(|from| fetch(log, Offset(from)).ok()?).flat_map(|it| it.0));
         let all = Vec::from_iter(intact.iter().filter(|it| it.0.ends_with(".log")).flat_map(|it| it.1.chunks(size)));
         for (header, batch) in record::Batches::new(&served).flatten() {
@@ -300,9 +300,7 @@ fn a_flip_that_puts_a_batch_of_a_damaged_segment_out_of_order_costs_only_that_ba
         let disk = disk_with(&intact);
         disk.rot(FIRST, 3 * size - 5, 1);
         let first = Checkpoint::of(&checkpoint.serve(&disk, Trust::Stopped).unwrap(), true);
-        let lost = |log: &Log<MemoryDisk>| {
-            Vec::from_iter(log.damaged_offsets().into_iter().flat_map(|it| it.start.0..it.end.0))
-        };
+        let lost = |log: &Log| Vec::from_iter(log.damaged_offsets().into_iter().flat_map(|it| it.start.0..it.end.0));
         disk.rot(FIRST, batch * size + byte, 16);
         let log = first.serve(&disk, Trust::Stopped).unwrap();
         assert_eq!(lost(&log), [2, batch.cast_signed()], "byte {byte}");

@@ -1,7 +1,7 @@
 //! One simulated process with its disk, and the state machine that it applies the log to.
 
 use bytes::Bytes;
-use log::{MemoryDisk, Trust};
+use log::{DynDisk, MemoryDisk, Trust};
 use quorum::{Config, Endpoint, Entry, Quorum, Voter};
 use types::{LeaderEpoch, NodeId, Now, Offset, Rng, Text, Uuid};
 
@@ -12,7 +12,7 @@ pub struct Node {
     pub disk: MemoryDisk,
     pub directory: Uuid,
     /// Set while the node runs.
-    pub quorum: Option<Quorum<MemoryDisk>>,
+    pub quorum: Option<Quorum>,
     /// The number of starts. Messages for an earlier run are dropped.
     pub run: u64,
     /// Counts the moves to other ports.
@@ -86,7 +86,7 @@ impl Node {
         self.applied = Offset::ZERO;
         self.high_watermark = Offset::ZERO;
         let rng = Rng::new(rng.next_u64());
-        let opened = Quorum::open(self.disk.clone(), config, now, self.trust, rng);
+        let opened = Quorum::open(DynDisk::new(&self.disk), config, now, self.trust, rng);
         self.quorum = Some(opened.unwrap_or_else(|error| panic!("node {} does not start: {error}", self.id)));
         self.trust = Trust::Killed;
     }

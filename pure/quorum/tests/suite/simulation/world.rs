@@ -6,7 +6,7 @@ use super::network::{Incarnation, Message, Network};
 use super::node::{Node, Setting, decode};
 use crate::kafka::KafkaVoters;
 use bytes::Bytes;
-use log::{JobDone, MemoryDisk};
+use log::JobDone;
 use quorum::{Call, Entry, Input, Output, Peer, ReplicaKey, Request, Response};
 use std::collections::BTreeMap;
 use types::{Instant, LeaderEpoch, NodeId, Now, Offset, Rng, Timestamp};
@@ -289,7 +289,7 @@ impl World {
     }
 
     /// Calls a method other than `handle` on a running node.
-    pub fn with(&mut self, id: NodeId, act: impl FnOnce(&mut quorum::Quorum<MemoryDisk>, Now)) {
+    pub fn with(&mut self, id: NodeId, act: impl FnOnce(&mut quorum::Quorum, Now)) {
         let now = self.now();
         if let Some(quorum) = &mut self.node(id).quorum {
             act(quorum, now);
@@ -318,7 +318,7 @@ impl World {
         }
     }
 
-    fn output(&mut self, id: NodeId, output: Output<MemoryDisk>) {
+    fn output(&mut self, id: NodeId, output: Output) {
         let incarnation = (id, self.nodes[&id].run);
         match output {
             Output::Send { to, request, token } => self.send(incarnation, &to, request, token),

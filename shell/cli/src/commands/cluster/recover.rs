@@ -5,7 +5,6 @@ use crate::commands::serve::read_config;
 use clap::Args;
 use serde_json::{Value, json};
 use server::config::Options;
-use server::disk::LocalDisk;
 use server::{MetadataRepair, PartitionFate, Recovery};
 use std::path::PathBuf;
 use terminal::error::CliError;
@@ -128,7 +127,7 @@ fn repair_json(repair: &MetadataRepair, backup: Option<&str>) -> Value {
     })
 }
 
-fn partitions(plan: &Recovery<LocalDisk>, fate: PartitionFate) -> Vec<&str> {
+fn partitions(plan: &Recovery, fate: PartitionFate) -> Vec<&str> {
     plan.partitions.iter().filter(|(_, own)| *own == fate).map(|(name, _)| name.as_str()).collect()
 }
 
@@ -137,7 +136,7 @@ pub(super) fn list(items: impl IntoIterator<Item = impl ToString>) -> String {
     if items.is_empty() { "none".to_owned() } else { items.join(", ") }
 }
 
-fn text(plan: &Recovery<LocalDisk>, backup: Option<&str>) -> String {
+fn text(plan: &Recovery, backup: Option<&str>) -> String {
     let Recovery { node, cluster_id, end, .. } = plan;
     let title =
         format!("node {node} of cluster {cluster_id}: metadata up to epoch {}, offset {}", end.epoch, end.end_offset);
@@ -179,7 +178,7 @@ fn text(plan: &Recovery<LocalDisk>, backup: Option<&str>) -> String {
     )
 }
 
-fn json(plan: &Recovery<LocalDisk>, backup: Option<&str>) -> Value {
+fn json(plan: &Recovery, backup: Option<&str>) -> Value {
     json!({
         "cluster": plan.cluster_id,
         "node": plan.node.0,

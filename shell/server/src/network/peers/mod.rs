@@ -11,7 +11,6 @@ use crate::network::waker::TaskWaker;
 use crate::platform;
 use crate::platform::descriptors::Descriptor;
 use crate::security::tls::{self, Session};
-use crate::storage::disk::LocalDisk;
 use broker::sasl::Credentials;
 use broker::types::limits::UNSENT_BYTES_PER_LINK_MAX;
 use broker::types::{HashMap, Text};
@@ -38,7 +37,7 @@ const TICKET_WAIT_MAX: Duration = Duration::from_secs(1);
 
 /// Receives the events of links and provides their buffers.
 pub trait LinkOwner {
-    fn deliver(&self, input: Input<LocalDisk>);
+    fn deliver(&self, input: Input);
     /// Sends the frames queued during this turn.
     fn end_turn(&self);
     fn memory(&self) -> &Arc<NetworkMemory>;

@@ -22,7 +22,7 @@ struct Shard {
 }
 
 impl LinkOwner for Shard {
-    fn deliver(&self, input: Input<LocalDisk>) {
+    fn deliver(&self, input: Input) {
         let line = match input {
             Input::LinkOpened { link, local, .. } => format!("{} opened at {}", link.0, local.ip()),
             Input::LinkReceived { link, frame } => {

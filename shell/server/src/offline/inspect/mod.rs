@@ -12,6 +12,7 @@ use crate::config::Config;
 use crate::storage::disk::{LocalDisk, Unclaimed};
 use crate::zookeeper::{import, metadata_store};
 use broker::Found;
+use broker::log::DynDisk;
 use broker::takeover;
 use broker::types::{Rng, Text};
 use broker::zookeeper::Tree;
@@ -29,7 +30,7 @@ pub fn inspect(config: &Config) -> Result<(Found, Option<Vec<String>>), String> 
     }
 }
 
-fn inspect_zookeeper(disks: &[LocalDisk], tree: &Tree) -> Result<(Found, Vec<String>), String> {
+fn inspect_zookeeper(disks: &[DynDisk], tree: &Tree) -> Result<(Found, Vec<String>), String> {
     let cluster = broker::read_zookeeper(tree)?;
     takeover::repair::refuse_incomplete(tree, disks)?;
     let mut found = broker::inspect_with(disks, &cluster)?;
@@ -99,19 +100,19 @@ pub fn wrong_listener(config: &Config) -> Result<Option<Text>, String> {
     Ok(find_wrong_listener(config, &claim(&config.data_dirs)?)?.map(|(_, name)| name))
 }
 
-fn find_wrong_listener<'a>(config: &Config, disks: &'a [LocalDisk]) -> Result<Option<(&'a LocalDisk, Text)>, String> {
+fn find_wrong_listener<'a>(config: &Config, disks: &'a [DynDisk]) -> Result<Option<(&'a DynDisk, Text)>, String> {
     let disk = disks.iter().find(|disk| broker::has_metadata(std::slice::from_ref(*disk)));
     let Some((disk, configured)) = disk.zip(broker::controller_listener(&config.settings)) else { return Ok(None) };
     Ok(broker::quorum::recorded_listener(disk)?.filter(|name| *name != configured).map(|name| (disk, name)))
 }
 
 /// Locks the log directories of a stopped node until the disks are dropped.
-pub fn claim(directories: &[PathBuf]) -> Result<Vec<LocalDisk>, String> {
+pub fn claim(directories: &[PathBuf]) -> Result<Vec<DynDisk>, String> {
     let claim = |path: &PathBuf| {
         if !path.is_dir() {
             return Err(format!("data directory {} not found: check log.dirs or --data-dir", path.display()));
         }
-        LocalDisk::claim(path).map_err(|unclaimed| match unclaimed {
+        LocalDisk::claim(path).map(|disk| DynDisk::new(&disk)).map_err(|unclaimed| match unclaimed {
             Unclaimed::Taken(reason) => format!("{reason}; stop it first"),
             Unclaimed::Unusable(reason) => reason,
         })

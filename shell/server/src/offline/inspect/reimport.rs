@@ -2,8 +2,8 @@
 
 use super::{claim, import_metadata, inspect_zookeeper};
 use crate::config::Config;
-use crate::storage::disk::LocalDisk;
 use crate::zookeeper;
+use broker::log::DynDisk;
 use broker::takeover::reimport::{Import, ROOTS};
 use broker::{Found, LastUser};
 use std::time::Duration;
@@ -57,7 +57,7 @@ pub fn replace(config: &Config, stays: bool) -> Result<Option<String>, String> {
 }
 
 /// Keeps a node from starting on an import that Kafka has made obsolete. Returns the import if it was read.
-pub fn refuse_stale(config: &Config, disks: &[LocalDisk]) -> Result<Option<Import>, String> {
+pub fn refuse_stale(config: &Config, disks: &[DynDisk]) -> Result<Option<Import>, String> {
     let Some(connect) = &config.zookeeper else { return Ok(None) };
     // Log recovery deals with a metadata log that cannot be read.
     let Ok(Some(import)) = Import::read(disks) else { return Ok(None) };

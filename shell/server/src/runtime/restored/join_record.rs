@@ -1,9 +1,8 @@
 //! How a node joined a restored cluster. A restart needs that before the metadata log has any record, and may lack `--join`.
 
 use crate::config::Address;
-use crate::storage::disk::LocalDisk;
 use broker::MetaProperties;
-use broker::log::Disk;
+use broker::log::{Disk, DynDisk};
 use std::path::Path;
 
 const FILE: &str = ".vltava_joined.properties";
@@ -28,7 +27,7 @@ impl JoinRecord {
         })
     }
 
-    pub fn write(&self, disk: &LocalDisk) -> Result<(), String> {
+    pub fn write(&self, disk: &DynDisk) -> Result<(), String> {
         let servers = Vec::from_iter(self.servers.iter().map(Address::to_string)).join(",");
         let text = format!("cluster.id={}\nservers={servers}\nvoters={}\n", self.cluster_id, self.voters);
         disk.write_small(FILE, text.as_bytes(), true).map_err(|error| error.message)

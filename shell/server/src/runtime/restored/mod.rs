@@ -17,6 +17,7 @@ mod join_record;
 use crate::config::{Address, Config, has_metadata};
 use crate::network::discovery;
 use crate::storage::disk::LocalDisk;
+use broker::log::DynDisk;
 use broker::origin::{self, FORK_OFFSETS, Origin};
 use broker::quorum::Endpoint;
 use broker::remote::{Bucket, rehearsal};
@@ -76,7 +77,7 @@ impl Restored {
 
     fn read(config: &Config, cluster_id: &str) -> Option<Restored> {
         let forked = config.data_dirs.iter().find(|path| has_forked_log(path));
-        let log = forked.and_then(|path| origin::read(&LocalDisk::claim(path).ok()?, &config.settings));
+        let log = forked.and_then(|path| origin::read(&DynDisk::new(&LocalDisk::claim(path).ok()?), &config.settings));
         let log = log.unwrap_or_default();
         let joined = config.data_dirs.iter().find_map(|path| JoinRecord::read(path, cluster_id));
         let (origin, recorded) = match (rehearsal::source(cluster_id), log.origin) {
@@ -168,8 +169,8 @@ impl Restored {
     }
 
     /// Must precede the formatting of the directories.
-    pub fn persist(&self, disks: &[LocalDisk]) -> Result<(), String> {
-        let is_stored = disks.iter().any(|disk| {
+    pub fn persist(&self, disks: &[DynDisk]) -> Result<(), String> {
+        let is_stored = disks.iter().map(LocalDisk::of).any(|disk| {
             stored_cluster_id(disk.root()).is_some() && JoinRecord::read(disk.root(), &self.cluster_id).is_some()
         });
         let pending = self.joined.as_ref().filter(|_| !is_stored).zip(disks.first());

@@ -11,6 +11,7 @@ use super::job_queue::JobQueue;
 use crate::platform;
 use crate::runtime::mailbox::{Mail, Mailbox};
 use crate::storage::disk::LocalDisk;
+use crate::storage::file::LocalFile;
 use crate::storage::write_back;
 use broker::types::memory::Budget;
 use broker::{Job, JobClass, JobTarget, Ticket, remote};
@@ -24,7 +25,7 @@ const SHARED_THREAD_KEPT: Duration = Duration::from_secs(5);
 /// A queue of all shards has this many times the threads of a shard's own.
 const SHARED_THREADS_FACTOR: usize = 4;
 
-type Queue = Arc<JobQueue<(Ticket, Job<LocalDisk>, Mailbox)>>;
+type Queue = Arc<JobQueue<(Ticket, Job, Mailbox)>>;
 /// By directory and class.
 type Queues = BTreeMap<(usize, JobClass), Queue>;
 
@@ -45,7 +46,7 @@ impl SharedPools {
         SharedPools { budget, queues: Arc::default() }
     }
 
-    fn start(&self, key: (usize, JobClass), ticket: Ticket, job: Job<LocalDisk>, mailbox: &Mailbox) {
+    fn start(&self, key: (usize, JobClass), ticket: Ticket, job: Job, mailbox: &Mailbox) {
         let queue = queue_of(&mut self.queues.lock().unwrap_or_else(PoisonError::into_inner), key, &self.budget);
         let (memory, is_remote) = (job.memory(), matches!(key.1, JobClass::Remote(_)));
         let threads_max = threads_max(key.1) * if has_low_priority(key.1) { 1 } else { SHARED_THREADS_FACTOR };
@@ -72,10 +73,10 @@ impl JobPools {
         JobPools { own: BTreeMap::new(), shared }
     }
 
-    pub fn start(&mut self, ticket: Ticket, job: Job<LocalDisk>, mailbox: &Mailbox) {
+    pub fn start(&mut self, ticket: Ticket, job: Job, mailbox: &Mailbox) {
         let directory = job.target().map_or(0, |target| match target {
-            JobTarget::Disk(disk) => disk.latency().number(),
-            JobTarget::File(file) => file.latency().number(),
+            JobTarget::Disk(disk) => LocalDisk::of(disk).latency().number(),
+            JobTarget::File(file) => LocalFile::of(file).latency().number(),
         });
         let class = job.class();
         if job.memory().is_some() || has_low_priority(class) {

@@ -10,7 +10,6 @@ use super::{ShardDriver, TURN_MAX};
 use crate::runtime::clock::Clock;
 use crate::runtime::mailbox::Mail;
 use crate::runtime::thread_load;
-use crate::storage::disk::LocalDisk;
 use broker::types::{self, ShardId};
 use broker::{Inbox, Input, Message, Outbox, Output, Shard, TICK_US};
 use std::cell::RefCell;
@@ -32,9 +31,9 @@ pub struct SharedShard {
 }
 
 pub(super) struct Core {
-    pub shard: Shard<LocalDisk>,
+    pub shard: Shard,
     /// Between inputs, it has the outputs that a borrower has left.
-    pub outbox: Outbox<LocalDisk>,
+    pub outbox: Outbox,
     /// When the shard's own thread wakes at the latest. `None` unless the shard is running.
     pub armed: Option<Instant>,
 }
@@ -47,7 +46,7 @@ impl Core {
 
 #[derive(Default)]
 struct Queue {
-    inbox: Inbox<LocalDisk>,
+    inbox: Inbox,
     /// The thread that will look at the inbox again.
     reader: Reader,
 }
@@ -72,7 +71,7 @@ pub(super) struct PendingShards {
 }
 
 impl SharedShard {
-    pub fn new(shard: Shard<LocalDisk>, borrows: bool) -> SharedShard {
+    pub fn new(shard: Shard, borrows: bool) -> SharedShard {
         let core = Mutex::new(Core { shard, outbox: Outbox::default(), armed: None });
         SharedShard { borrows, core, queue: Mutex::default(), tick_us: u64::MAX.into() }
     }
@@ -99,7 +98,7 @@ impl SharedShard {
     }
 
     /// Only the holder of `core` takes messages, so they are handled in order.
-    fn next(&self, _: &mut Core, reader: Reader) -> Option<Input<LocalDisk>> {
+    fn next(&self, _: &mut Core, reader: Reader) -> Option<Input> {
         let mut queue = self.queue();
         let next = queue.inbox.pop();
         if next.is_none() && queue.reader == reader {
@@ -138,7 +137,7 @@ impl ShardDriver {
     }
 
     /// The caller holds the sender's lock, which keeps its messages in order.
-    pub(super) fn post(&self, from: ShardId, to: ShardId, message: Message<LocalDisk>) {
+    pub(super) fn post(&self, from: ShardId, to: ShardId, message: Message) {
         if matches!(message, Message::WakeFetches) {
             return self.pending_shards.waking.borrow_mut().push_back(to);
         }
@@ -147,7 +146,7 @@ impl ShardDriver {
         self.enqueue((from, to), message, from != to);
     }
 
-    fn enqueue(&self, (from, to): (ShardId, ShardId), message: Message<LocalDisk>, may_borrow: bool) {
+    fn enqueue(&self, (from, to): (ShardId, ShardId), message: Message, may_borrow: bool) {
         let may_borrow = may_borrow && self.shared(self.me).borrows && self.shared(to).borrows;
         let mut queue = self.shared(to).queue();
         queue.inbox.push(from, message);

@@ -2,14 +2,13 @@
 
 use super::ShardDriver;
 use crate::runtime::mailbox::Mail;
-use crate::storage::disk::LocalDisk;
 use broker::{Shard, Ticket};
 use bytes::Bytes;
 use std::sync::Arc;
 
 impl ShardDriver {
     /// Begins once the node has caught up: the snapshot that it starts from may have links that were paused or removed since.
-    pub(super) fn publish_image(&self, shard: &Shard<LocalDisk>) {
+    pub(super) fn publish_image(&self, shard: &Shard) {
         let mut published = self.published_image.borrow_mut();
         let is_new = match &*published {
             Some(image) => !Arc::ptr_eq(image, shard.image()),

@@ -25,7 +25,6 @@ use crate::runtime::mailbox::{Mail, Mailbox};
 use crate::runtime::mirroring;
 use crate::security::audit::Audit;
 use crate::security::tls::Handshakes;
-use crate::storage::disk::LocalDisk;
 use crate::zookeeper::metadata_store;
 use broker::types::limits::LINK_RESPONSE_EXTRA_BYTES;
 use broker::types::{HashMap, ShardId};
@@ -177,11 +176,11 @@ impl ShardDriver {
     }
 
     /// Passes one input to the shard and executes its outputs. Responses are sent by the next `flush`.
-    fn input(&self, input: Input<LocalDisk>) {
+    fn input(&self, input: Input) {
         self.input_to(&mut self.core(), input);
     }
 
-    fn input_to(&self, core: &mut Core, input: Input<LocalDisk>) {
+    fn input_to(&self, core: &mut Core, input: Input) {
         if !core.outbox.outputs.is_empty() {
             self.finish_input(core);
         }
@@ -191,7 +190,7 @@ impl ShardDriver {
         }
     }
 
-    fn handle(&self, Core { shard, outbox, .. }: &mut Core, input: Input<LocalDisk>) {
+    fn handle(&self, Core { shard, outbox, .. }: &mut Core, input: Input) {
         // Tokio would catch a panic with the task that delivered the input, but the shard must not continue after one.
         let _guard = FailOnPanic(self);
         shard.handle(self.resources.clock.now(), input, outbox);
@@ -303,7 +302,7 @@ impl ShardDriver {
 }
 
 impl peers::LinkOwner for ShardDriver {
-    fn deliver(&self, input: Input<LocalDisk>) {
+    fn deliver(&self, input: Input) {
         self.update_time();
         self.input(input);
     }

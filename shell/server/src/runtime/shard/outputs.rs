@@ -5,14 +5,13 @@ use crate::config;
 use crate::network::peers::Destination;
 use crate::observability::logging;
 use crate::runtime::mailbox::Mailbox;
-use crate::storage::disk::LocalDisk;
 use broker::Output;
 use broker::types::ShardId;
 use std::rc::Rc;
 use std::sync::Arc;
 
 impl ShardDriver {
-    pub(super) fn execute(&self, output: Output<LocalDisk>) {
+    pub(super) fn execute(&self, output: Output) {
         match output {
             Output::Send { connection, frame } => self.with(connection, |connection| {
                 connection.push(frame);

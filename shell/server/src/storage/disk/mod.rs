@@ -11,7 +11,7 @@ use crate::platform::descriptors;
 use crate::storage::disk_latency::{Call, DiskLatency};
 use crate::storage::file::LocalFile;
 use crate::storage::write_back::{Limit, PacedFile, WriteBack};
-use broker::log::{Disk, DiskError, DiskResult, ErrorKind, Open, Space};
+use broker::log::{Disk, DiskError, DiskResult, DynDisk, ErrorKind, Open, Space};
 use broker::types::{Rng, Uuid};
 use rustix::fs::{FlockOperation, fcntl_lock, flock};
 use rustix::io::Errno;
@@ -45,6 +45,11 @@ struct Inner {
 }
 
 impl LocalDisk {
+    /// Borrows the disk behind a handle from the broker, without allocating.
+    pub(crate) fn of(disk: &DynDisk) -> &LocalDisk {
+        disk.downcast_ref().expect("the server boots the broker with local disks only")
+    }
+
     /// Locks a directory for this process, creating it if necessary.
     pub fn claim(root: &Path) -> Result<LocalDisk, Unclaimed> {
         let shown = root.display();

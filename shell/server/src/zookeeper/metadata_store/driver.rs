@@ -7,7 +7,7 @@ use crate::config::ZooKeeper;
 use crate::runtime::mailbox::{Mail, Mailbox};
 use crate::zookeeper::session::OpenError;
 use broker::LatencyHistogram;
-use broker::zookeeper_log::{Answer, Input, Node, Operation, session_of};
+use broker::zookeeper_log::{Input, Node, Operation, Response, session_of};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 use tokio::sync::mpsc;
@@ -119,7 +119,7 @@ async fn execute(client: Session, (token, operation): Request, shard: Mailbox, m
     let result = match operation {
         Operation::Read { path } => match client.get_data(&path).await {
             Ok((data, stat)) => Ok(node(data, stat.version)),
-            Err(Error::NoNode) => Ok(Answer::Node(None)),
+            Err(Error::NoNode) => Ok(Response::Node(None)),
             Err(error) => Err(describe(error)),
         },
         Operation::Watch { path } => watch(&client, &path).await.map_err(describe).map(|(response, found)| {
@@ -127,8 +127,8 @@ async fn execute(client: Session, (token, operation): Request, shard: Mailbox, m
             response
         }),
         Operation::List { path } => match client.list_children(&path).await {
-            Err(Error::NoNode) => Ok(Answer::Names(Vec::new())),
-            listed => listed.map(Answer::Names).map_err(describe),
+            Err(Error::NoNode) => Ok(Response::Names(Vec::new())),
+            listed => listed.map(Response::Names).map_err(describe),
         },
         Operation::Write(changes) => write(&client, &changes).await,
     };
@@ -141,12 +141,12 @@ async fn execute(client: Session, (token, operation): Request, shard: Mailbox, m
     }
 }
 
-fn node(data: Vec<u8>, version: i32) -> Answer {
-    Answer::Node(Some(Node { data: data.into(), version }))
+fn node(data: Vec<u8>, version: i32) -> Response {
+    Response::Node(Some(Node { data: data.into(), version }))
 }
 
 /// Reads a znode, which need not exist, and sets a watch on it.
-async fn watch(client: &Client, path: &str) -> Result<(Answer, OneshotWatcher), Error> {
+async fn watch(client: &Client, path: &str) -> Result<(Response, OneshotWatcher), Error> {
     loop {
         match client.get_and_watch_data(path).await {
             Ok((data, stat, watcher)) => return Ok((node(data, stat.version), watcher)),
@@ -155,7 +155,7 @@ async fn watch(client: &Client, path: &str) -> Result<(Answer, OneshotWatcher), 
         }
         // The znode may have been created in between.
         if let (None, watcher) = client.check_and_watch_stat(path).await? {
-            return Ok((Answer::Node(None), watcher));
+            return Ok((Response::Node(None), watcher));
         }
     }
 }

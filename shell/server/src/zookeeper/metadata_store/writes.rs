@@ -3,7 +3,7 @@
 use super::chroot::{Session, with_session};
 use crate::config::ZooKeeper;
 use broker::zookeeper_log::repair::Rewrite;
-use broker::zookeeper_log::{Answer, Change, Failure, NODE_BYTES_MAX, ZNODE_BYTES_MAX};
+use broker::zookeeper_log::{Change, Failure, NODE_BYTES_MAX, Response, ZNODE_BYTES_MAX};
 use zookeeper_client::{CreateMode, Error, MultiWriteError};
 
 /// The maximum number of changes in one transaction.
@@ -62,7 +62,7 @@ fn write_error(changes: &[Change], failure: &Failure) -> String {
     }
 }
 
-pub(super) async fn write(client: &Session, changes: &[Change]) -> Result<Answer, Failure> {
+pub(super) async fn write(client: &Session, changes: &[Change]) -> Result<Response, Failure> {
     let mut writer = client.new_multi_writer();
     for change in changes {
         let added = match change {
@@ -77,7 +77,7 @@ pub(super) async fn write(client: &Session, changes: &[Change]) -> Result<Answer
         added.map_err(|error| Failure::Denied(error.to_string()))?;
     }
     match writer.commit().await {
-        Ok(_) => Ok(Answer::Written),
+        Ok(_) => Ok(Response::Written),
         Err(MultiWriteError::OperationFailed {
             index,
             source: Error::NoNode | Error::NodeExists | Error::BadVersion | Error::NotEmpty,
