@@ -45,7 +45,6 @@ pub mod users;
 pub mod zookeeper;
 
 pub use api_error::Refused;
-pub use config::check_defaults_for_kafka;
 pub use decoding::decode_records;
 pub use delta::{Delta, TopicChange};
 pub use generated::{

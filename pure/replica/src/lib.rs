@@ -29,7 +29,7 @@ pub use crate::follower::{Divergence, FetchPosition, Fetched, OutOfRange};
 pub use crate::isr_shrink_expand::{IsrProposal, IsrState};
 pub use crate::lag::Lag;
 pub use crate::offsets::{ListedOffset, OffsetSpec};
-pub use crate::read::{Fetcher, Isolation, Read, ReadError, Slice};
+pub use crate::read::{Fetcher, Isolation, Read, Slice};
 pub use crate::replica::{CheckpointOffsets, Completeness, Failure, Offline, Replica};
 pub use crate::role::{Following, Leadership};
 pub use crate::view::ReplicaView;

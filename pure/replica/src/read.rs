@@ -110,11 +110,8 @@ impl Slice {
     }
 }
 
-/// The error of a read.
-pub type ReadError = Failure;
-
 impl Replica {
-    pub fn read(&mut self, now: Now, request: &Read) -> Result<Slice, ReadError> {
+    pub fn read(&mut self, now: Now, request: &Read) -> Result<Slice, Failure> {
         self.check_epoch(request.current_leader_epoch)?;
         self.check_reader(request)?;
         let diverging = self.divergence(request)?;

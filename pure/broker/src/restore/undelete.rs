@@ -239,17 +239,6 @@ impl Restore {
         self.options.parallel.map(&all, |it| self.with_objects(*it, |objects| work(*it, objects))).into_iter().collect()
     }
 
-    /// As `copy`. Returns the offsets, and the damage that it has left out.
-    pub fn copy_partition(
-        &self,
-        source: &StoredPartition,
-        with_removed: bool,
-        topic: (TopicId, &Text),
-        now: Timestamp,
-    ) -> Result<(Range<Offset>, Vec<Damage>), String> {
-        self.copy(source, with_removed, topic, now).map(|it| (it.uploaded.start..it.uploaded.end, it.damage))
-    }
-
     /// Copies a partition to a topic that is then created with `id`.
     pub fn copy(
         &self,

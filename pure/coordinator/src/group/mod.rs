@@ -40,7 +40,7 @@ pub use decision::{Decision, Undo};
 pub use expiry::Expired;
 pub use modern::GroupType;
 pub use overdue::choose_overdue;
-pub use restore::{RestoredOffsets, lower_offset};
+pub use restore::RestoredOffsets;
 pub use state::State;
 pub use views::GroupView;
 

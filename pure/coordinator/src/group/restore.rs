@@ -4,7 +4,6 @@ use super::records::{self, Key, OffsetVersion};
 use super::state::Committed;
 use crate::machine::{Corrupt, Record};
 use crate::restore::{Correction, CorrectionKind, resume_at};
-use bytes::Bytes;
 use std::collections::BTreeMap;
 use std::ops::Range;
 use types::{LeaderEpoch, Offset, PartitionIndex, Text};
@@ -70,16 +69,4 @@ impl Commits {
             committed.offset < offset || committed.offset == offset && committed.metadata != self.latest.metadata;
         is_changed.then_some((kind, Committed { committed_at, expires_at, ..committed }))
     }
-}
-
-/// If the record commits an offset beyond the end of its partition, the record that commits that end instead. `end` returns
-/// `None` for a partition that is to be left alone.
-pub fn lower_offset(
-    key: &Bytes,
-    value: &Bytes,
-    end: &dyn Fn(&Text, PartitionIndex) -> Option<Offset>,
-) -> Result<Option<Record>, Corrupt> {
-    let mut offsets = RestoredOffsets::default();
-    offsets.replay(&Record { key: key.clone(), value: Some(value.clone()) }, false)?;
-    Ok(offsets.corrections(|topic, partition| Some(Offset::ZERO..end(topic, partition)?)).pop().map(|it| it.record))
 }

@@ -20,7 +20,7 @@ pub use command::{Command, Failure, Key, Op, Reply, State, StateBatch, UNINITIAL
 pub use config::Config;
 pub use extension::{Extension, Lineage};
 pub use requests::{SHARE_PARTITIONS_MAX, STATE_BATCHES_MAX};
-pub use restore::{RestoredStates, lower_offsets};
+pub use restore::RestoredStates;
 
 use crate::holdings::Holdings;
 use crate::machine::{self, Corrupt, Machine, Token, as_coordinator_error};

@@ -72,10 +72,3 @@ impl States {
         is_changed.then(|| (kind, Snapshot { epoch: latest.epoch.saturating_add(1), state, ..*latest }))
     }
 }
-
-/// The snapshots that remove all state from each partition's `end` on.
-pub fn lower_offsets(log: &[Record], end: &dyn Fn(TopicPartition) -> Option<Offset>) -> Result<Vec<Record>, Corrupt> {
-    let mut states = RestoredStates::default();
-    log.iter().try_for_each(|record| states.replay(record, false))?;
-    Ok(states.corrections(end).into_iter().map(|it| it.record).collect())
-}

@@ -85,12 +85,6 @@ pub fn check_change_for_kafka(
     Ok(())
 }
 
-/// Rejects cluster defaults that a running Kafka broker would fail to apply, together with every later change of the defaults.
-pub fn check_defaults_for_kafka(current: &Settings, next: &Settings) -> Result<(), Refused> {
-    let node = Node { pools: &THREAD_POOLS, metadata_version: MetadataVersion::KAFKA_4_0 };
-    refuse_first(node.step(current, next).into_iter())
-}
-
 fn refuse_first(mut rejections: impl Iterator<Item = KafkaRejection>) -> Result<(), Refused> {
     match rejections.next() {
         Some(KafkaRejection::Certain(reason)) => {

@@ -27,7 +27,7 @@ pub(crate) use describe::topic_entries;
 pub use describe::{ConfigEntry, Synonym, describe};
 pub use difference::{Difference, behavior_changing};
 pub use group::{GroupConfig, Membership, OffsetReset, ShareDelivery};
-pub use kafka_reconfiguration::{KafkaRejection, check_change_for_kafka, check_defaults_for_kafka};
+pub use kafka_reconfiguration::{KafkaRejection, check_change_for_kafka};
 pub use listener::{LISTENER_PREFIX, split_listener};
 pub use resource::{Overrides, Resource, ResourceKind, Source};
 pub use setting::Setting;

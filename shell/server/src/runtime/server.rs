@@ -178,11 +178,8 @@ impl Server {
     }
 
     /// Waits for a shutdown signal, then stops the node.
-    pub fn wait(self) -> Result<(), String> {
-        self.run(|_| ())
-    }
-
-    /// As `wait`. `ready` is called once the startup task has finished, and the node knows a controller and, if it is a broker, is unfenced.
+    ///
+    /// `ready` is called once the startup task has finished, and the node knows a controller and, if it is a broker, is unfenced.
     pub fn run(self, ready: impl FnOnce(&Server)) -> Result<(), String> {
         let mut pause = READY_POLL_MIN;
         let event = loop {
