@@ -176,7 +176,11 @@ impl Image {
     pub(crate) fn is_migrating(&self) -> bool {
         match stored_level(self) {
             Some(level) => level == LIVE_MIGRATION && cluster_state::get(self, MIGRATING).is_some(),
-            None => level_beside_kafka(self) == Some(LIVE_MIGRATION),
+            // An earlier release also stores no level during its migration, and its operator may want to return to it.
+            None => {
+                let is_earlier = |broker: &Broker| broker.is_vltava() && broker.supported_level() < LATEST;
+                level_beside_kafka(self).is_some() && !self.brokers().any(is_earlier)
+            }
         }
     }
 

@@ -116,7 +116,9 @@ impl Membership {
 
     fn unfinalized_upgrade(&mut self, context: &Context) -> Option<HealthIssue> {
         let (image, now) = (&context.image, context.now.at);
-        let voters = Vec::from_iter(self.quorum().into_iter().flat_map(|it| it.voters().iter()).map(|it| it.id));
+        let voters = self.quorum().into_iter().flat_map(|it| it.voters().iter()).map(|it| it.id);
+        // Below metadata.version 3.7, controllers do not register. Finalizing asks them.
+        let voters = Vec::from_iter(voters.filter(|id| image.controller(*id).is_some()));
         let (level, own) = (image.finalized_level(), (context.node.id, upgrade::local_level(&context.given)));
         let common = image.common_level(&voters, own).filter(|_| image.has_run_vltava());
         // A node that restarts does not start the time again.

@@ -185,6 +185,13 @@ fn a_live_migration_is_finalized_when_its_last_kafka_node_has_gone() {
     }
     let mut under_kafka = Cluster::continuing(image(30, &[VLTAVA_UNDER_KAFKA; 2], &[VLTAVA]));
     assert_eq!(level(&mut under_kafka), LATEST);
+    let earlier: Features = &[("metadata.version", 7, 33), (upgrade::FEATURE, 0, LATEST - 1), KAFKA_CONTROLLER_MARKER];
+    let mut upgrading = Cluster::continuing(image(30, &[earlier, VLTAVA], &[VLTAVA]));
+    assert_eq!(
+        (upgrading.replace(unfenced(1, VLTAVA)), level(&mut upgrading)),
+        (None, 3),
+        "an earlier release migrated"
+    );
     let mut upgraded = Cluster::continuing(after(&image(30, &[VLTAVA], &[VLTAVA]), &[upgrade::level_record(3)]));
     assert_eq!(level(&mut upgraded), 3, "it may roll back to an earlier release");
 }
