@@ -114,7 +114,7 @@ impl Quorum {
             self.push(Output::Note(format!(
                 "this node {OLDER_COPY}: its metadata log ends at offset {end}, but it had acknowledged \
                  offset {acknowledged}. Its vote and its replicas are not trusted until they have caught up. Partitions without another \
-                 replica have lost the records since that copy, and will reuse their offsets"
+                 replica have lost the records since that copy, and stay offline until an unclean election"
             )));
         }
     }

@@ -137,6 +137,8 @@ pub struct Workload {
     pub unready_groups: Vec<String>,
     /// For each group, the number of records that were deleted ahead of it.
     pub missed: BTreeMap<String, BTreeMap<TopicPartition, i64>>,
+    /// For each consumer group, the partitions that end before its committed offset.
+    pub beyond_end: BTreeMap<String, Vec<TopicPartition>>,
 }
 
 impl Workload {

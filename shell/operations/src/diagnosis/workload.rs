@@ -114,5 +114,12 @@ fn of_consumers(workload: &Workload) -> Vec<Finding> {
         let fix = "reduce the consumer lag, or increase the topic's retention.ms and retention.bytes";
         found.push(Finding::new(PROBLEM, format!("group {id}"), what).fix(fix));
     }
+    for (id, partitions) in workload.beyond_end.iter().filter(|(_, partitions)| !partitions.is_empty()) {
+        let names = some(partitions.iter().map(name));
+        let what = format!("its offset is beyond the end of {names}, as after a loss, so it can skip new records");
+        let fix =
+            "stop its consumers, and run `vltava group reset-offsets` for those partitions before producers write";
+        found.push(Finding::new(PROBLEM, format!("group {id}"), what).fix(fix));
+    }
     found
 }

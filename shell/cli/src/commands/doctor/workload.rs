@@ -84,6 +84,14 @@ async fn read_consumers(session: &Session, topics: &[Topic], found: &mut Workloa
             }
             (missed > 0).then(|| (partition.clone(), missed))
         };
+        // The ends were read last, so an active group cannot have passed them. A share group moves back by itself.
+        if !GroupOffsets::of_listed(group).is_share {
+            let is_beyond = |(partition, position): &(&TopicPartition, &Position)| {
+                position.offset.zip(ends.get(*partition).copied().flatten()).is_some_and(|(offset, end)| offset > end)
+            };
+            let beyond = positions.iter().filter(is_beyond).map(|(partition, _)| partition.clone());
+            found.beyond_end.insert(group.id.clone(), beyond.collect());
+        }
         if positions.iter().any(|it| missed(it).is_some()) {
             // A streams group commits and then purges its repartition topics, so the first reading may be stale.
             let positions = positions_of(session, std::slice::from_ref(group)).await;

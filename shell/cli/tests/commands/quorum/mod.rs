@@ -294,6 +294,8 @@ fn the_only_replicas_of_a_node_from_a_backup_wait_for_an_operator() {
     assert!(Command::new("cp").args(["-a", "3", "backup"]).current_dir(&*cluster.root).status().unwrap().success());
     cluster.start_all();
     cluster.ok(1, "topic create newer --replica-assignment 3");
+    cluster.ok(1, "produce older --file input");
+    cluster.ok(1, "group reset-offsets readers older --to-latest --execute");
     cluster.wipe(3);
     fs::rename(cluster.root.join("backup"), cluster.root.join("3")).unwrap();
     cluster.start(3, &cluster.voters());
@@ -304,6 +306,9 @@ fn the_only_replicas_of_a_node_from_a_backup_wait_for_an_operator() {
     cluster.until(|| doctor().contains("only replica may lack acknowledged records"));
     assert!(doctor().contains("older-0"), "{}", doctor());
     cluster.until(|| cluster.run(1, "cluster elect-leaders older newer --unclean").is_ok());
+    cluster.until(|| doctor().contains("group readers: its offset is beyond the end of older-0"));
+    cluster.ok(1, "group reset-offsets readers older --to-latest --execute");
+    assert!(!doctor().contains("beyond the end"));
     cluster.until(|| cluster.run(3, "cluster describe").is_ok_and(|text| text.contains("all in sync")));
 }
 
