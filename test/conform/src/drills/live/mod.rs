@@ -194,7 +194,7 @@ impl Migration<'_> {
             let status = cluster.admin("vltava cluster upgrade")?;
             ensure(status.contains("finalized: all features"), status)
         })?;
-        cluster.admin("vltava topic create ponds --replica-assignment 3:1:2")?;
+        cluster.admin("vltava topic create ponds --replica-assignment 3:1:2 --config min.insync.replicas=2")?;
         cluster.wait_healthy()?;
         cluster.admin("seq 1000 | vltava produce ponds")?;
         cluster.accept_changes(&["ponds"])?;
