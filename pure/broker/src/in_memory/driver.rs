@@ -71,8 +71,8 @@ pub enum Event {
 impl Driver {
     /// Builds the shards. Each needs `Input::Started` as its first input.
     pub fn boot(start: Start, storage: Option<Arc<remote::Storage>>) -> Result<Driver, BootError> {
-        let memory = crate::embedded_budget(&start.settings);
-        let Booted { shards, cluster_id, notes, .. } = crate::boot(start, storage, memory)?;
+        let memory = crate::boot::embedded_budget(&start.settings);
+        let Booted { shards, cluster_id, notes, .. } = crate::boot::boot(start, storage, memory)?;
         Ok(Driver {
             hold: Hold::default(),
             cluster_id,
