@@ -194,7 +194,7 @@ fn distrusted_replicas(context: &Context, mut leaderless: Vec<TopicPartition>) -
         }
         _ => false,
     };
-    leaderless.retain(|it| image.partition(*it).is_some_and(|partition| is_distrusted(partition)));
+    leaderless.retain(|it| image.partition(*it).is_some_and(is_distrusted));
     (!leaderless.is_empty()).then(|| {
         let text = format!(
             "partitions whose only replica may lack acknowledged records, as after a return to a snapshot or backup: {}. \
