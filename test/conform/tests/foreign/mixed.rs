@@ -199,6 +199,9 @@ async fn join_and_leave(group: &mut Group) -> Result<(), Error> {
     group.produce(300).await?;
     group.settle().await;
     group.leave("own-2").await;
+    // Java's member commits when it closes, which fails during a rebalance.
+    group.produce(60).await?;
+    group.settle().await;
     group.leave("java-2").await;
     Ok(())
 }
