@@ -82,8 +82,11 @@ fn secure_new(cluster: &mut Cluster) -> Outcome {
     }
     use_admin(cluster);
     cluster.start_all()?;
-    let described = cluster.run("vltava cluster describe --command-config secure-1/client.properties")?;
-    ensure(described.matches("alive").count() == 3, "three brokers should be alive")?;
+    // On a busy machine, a login can take so long that the command shows its broker as silent.
+    cluster.wait("three live brokers", |cluster| {
+        let described = cluster.run("vltava cluster describe --command-config secure-1/client.properties")?;
+        ensure(described.matches("alive").count() == 3, described)
+    })?;
     // Mistake: a command without credentials.
     cluster.refuse("vltava cluster describe --timeout 1", "--command-config")?;
     // The other drills here restart a secured cluster.
