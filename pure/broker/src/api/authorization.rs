@@ -113,7 +113,7 @@ const NEEDS: &[(ApiKey, Needs)] = &[
     (ApiKey::ConsumerGroupHeartbeat, Each(&[(Read, Group), (Describe, Topic)])),
     (ApiKey::ConsumerGroupDescribe, Each(&[(Describe, Group), (Describe, Topic)])),
     (ApiKey::ShareGroupHeartbeat, Each(&[(Read, Group), (Describe, Topic)])),
-    (ApiKey::ShareGroupDescribe, Each(&[(Describe, Group), (Describe, Topic)])),
+    (ApiKey::ShareGroupDescribe, Each(&[(Describe, Group), (Describe, Topic), (ClusterAction, TheCluster)])),
     (ApiKey::ShareFetch, Each(&[(Read, Group), (Read, Topic)])),
     (ApiKey::ShareAcknowledge, Each(&[(Read, Group), (Read, Topic)])),
     (ApiKey::InitializeShareGroupState, Each(&[(ClusterAction, TheCluster)])),

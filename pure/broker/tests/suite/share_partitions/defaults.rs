@@ -69,8 +69,10 @@ fn a_failing_job_backs_off_and_is_set_aside() {
 
 #[test]
 fn every_broker_describes_the_defaults_that_a_group_has() {
+    let authorizer = ("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer");
+    let settings = [ONE_PARTITION, authorizer, ("super.users", "User:ANONYMOUS")];
     for (level, expected) in [("6", "latest"), ("7", "earliest")] {
-        let mut brokers = Brokers::start_with(3, 1, 2, &[ONE_PARTITION], &[1, 2, 3].map(|id| (id, LEVEL_MAX, level)));
+        let mut brokers = Brokers::start_with(3, 1, 2, &settings, &[1, 2, 3].map(|id| (id, LEVEL_MAX, level)));
         new_queue(&mut brokers, &[1]);
         brokers.own.clear();
         for node in 1..=3 {
