@@ -173,7 +173,6 @@ impl Transactions {
         results: Vec<(NamedPartition, ErrorCode)>,
     ) {
         let Some(in_flight) = self.markers.in_flight.get_mut(key) else { return };
-        types::mark!("marker-response-for-earlier-attempt", in_flight.attempt != attempt);
         if in_flight.attempt != attempt {
             return;
         }

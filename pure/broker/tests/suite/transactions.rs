@@ -303,3 +303,35 @@ fn a_producer_with_a_pool_of_connections_commits_on_an_older_one_and_retries_onl
         assert_eq!(producer.outcome(), (offset + 2, Vec::new()));
     }
 }
+
+#[test]
+fn a_reloaded_coordinator_ignores_the_response_to_its_earlier_marker() {
+    use alter_partition_reassignments_request::{ReassignablePartition, ReassignableTopic};
+    let state = |brokers: &mut Brokers, node: i32| {
+        let request = message!(DescribeTransactionsRequest { transactional_ids: vec!["x".into()] });
+        brokers.exchange(node, 0, &request).transaction_states[0].transaction_state.to_string()
+    };
+    let mut producer = OldProducer::start();
+    producer.begin();
+    producer.brokers.stalls = Some(ApiKey::WriteTxnMarkers);
+    producer.decide(true);
+    producer.brokers.sleep_ms(100);
+    // The coordinator moves away and back before the first marker times out. No later marker arrives.
+    producer.brokers.dropped = Some(ApiKey::WriteTxnMarkers);
+    for replicas in [[3, 1], [1, 3]] {
+        let brokers = &mut producer.brokers;
+        let partitions = vec![ReassignablePartition { replicas: Some(replicas.to_vec()), ..Default::default() }];
+        let topics = vec![ReassignableTopic { name: "__transaction_state".into(), partitions, ..Default::default() }];
+        brokers.exchange(1, 0, &message!(AlterPartitionReassignmentsRequest { topics, timeout_ms: 5000 }));
+        brokers.sleep_ms(1000);
+        brokers.exchange(1, 2, &message!(ElectLeadersRequest { topic_partitions: None, timeout_ms: 5000 }));
+        brokers.sleep_ms(1000);
+        assert_eq!(state(brokers, replicas[0]), "PrepareCommit", "the coordinator has moved");
+    }
+    producer.brokers.resume_stalled();
+    assert_eq!(producer.outcome(), (2, Vec::new()), "the first marker is written");
+    assert_eq!(state(&mut producer.brokers, 1), "PrepareCommit", "the newer marker may still arrive");
+    producer.brokers.dropped = None;
+    producer.brokers.sleep_ms(11_000);
+    assert_eq!(state(&mut producer.brokers, 1), "CompleteCommit");
+}

@@ -268,10 +268,6 @@ impl Survey {
         let last = wanted.offsets.start;
         // A later epoch may have begun within a hole.
         let (known, is_lost) = (self.epochs.at(last), self.damage().any(|hole| hole.contains(&last)));
-        types::mark!(
-            "last-committed-record-only-in-bucket",
-            known.is_none() && !is_lost && salvaged.start_offset <= last
-        );
         // No epoch is known if local retention or compaction has removed the record, so there is nothing to compare.
         let continues = |header: Header| {
             header.base_offset > last

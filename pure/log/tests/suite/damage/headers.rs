@@ -939,3 +939,16 @@ fn a_damaged_offset_index_at_the_start_of_an_epoch_does_not_fail_the_recovery_of
         assert_eq!(recovered, Ok(Offset(28)), "{position}");
     }
 }
+
+#[test]
+fn a_leader_covers_a_last_committed_record_that_local_retention_has_removed() {
+    let source = written(&[0; 14]);
+    let mut files = files(&source.disk);
+    files.retain(|path, _| !path.starts_with(FIRST.trim_end_matches("log")));
+    files.insert("t-0/00000000000000000000.vltava_remote".to_owned(), Vec::new());
+    let survey = step(&disk_with(&files), 0, Action::Survey);
+    assert_eq!(report(&survey), "end 14 in epoch 0, holes []");
+    assert_eq!(survey.epochs(), [(LeaderEpoch(0), Offset(11))], "no epoch is known for the committed record");
+    let wanted = survey.last_committed(Offset(5)).unwrap();
+    assert!(survey.is_covered(&wanted, &salvage(&source, &wanted)));
+}
