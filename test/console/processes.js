@@ -29,6 +29,10 @@ export function start(args, { isQuiet = false, program = process.env.CONSOLE_BIN
   child.stdout?.on("data", (data) => Object.assign(child, { out: (child.out + data).slice(-1e6) }));
   child.stderr.on("data", (data) => Object.assign(child, { err: (child.err + data).slice(-1e4) }));
   child.on("exit", () => children.delete(child));
+  // A node that ends by itself would otherwise only show as a broker that is down.
+  child.on("close", (code, signal) => {
+    if (args[0] === "serve" && !child.killed) console.error(`a node ended with ${signal ?? code}:\n${child.err}`);
+  });
   children.add(child);
   return child;
 }
