@@ -82,9 +82,11 @@ fn secure_new(cluster: &mut Cluster) -> Outcome {
     }
     use_admin(cluster);
     cluster.start_all()?;
+    let describe = "vltava cluster describe --command-config secure-1/client.properties";
+    cluster.run(describe)?;
     // On a busy machine, a login can take so long that the command shows its broker as silent.
     cluster.wait("three live brokers", |cluster| {
-        let described = cluster.run("vltava cluster describe --command-config secure-1/client.properties")?;
+        let described = cluster.run(describe)?;
         ensure(described.matches("alive").count() == 3, described)
     })?;
     // Mistake: a command without credentials.
