@@ -132,8 +132,8 @@ impl Membership {
         };
         (now.ms_since(*self.finalizable_since.get_or_insert(now)) >= wait_ms).then(|| {
             let text = format!(
-                "the cluster is at {} {level} although every node supports {common}, so {lacking}. Once you need no \
-                 rollback to the earlier release, run `vltava cluster upgrade --finalize`",
+                "the cluster is at {} {level} although every registered node supports {common}, so {lacking}. Once you need no \
+                 rollback to an earlier release, and no controller runs Kafka, run `vltava cluster upgrade --finalize`",
                 upgrade::FEATURE
             );
             HealthIssue::note("unfinalized_upgrade", text)

@@ -119,7 +119,7 @@ const NODES: &[Code] = &[
         .traits(&[Severe]),
     warning("unfinalized_upgrade")
         .means(
-            "Every node has run a newer release for a week, or for ten minutes if the cluster's level lacks repair, \
+            "Every registered node has run a newer release for a week, or for ten minutes if the cluster's level lacks repair, \
              healing or demotion.",
         )
         .remedy("[Finalize](restarts.md#finalize) the upgrade.")

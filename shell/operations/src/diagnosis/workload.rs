@@ -118,7 +118,7 @@ fn of_consumers(workload: &Workload) -> Vec<Finding> {
         let names = some(partitions.iter().map(name));
         let what = format!("its offset is beyond the end of {names}, as after a loss, so it can skip new records");
         let fix =
-            "stop its consumers, and run `vltava group reset-offsets` for those partitions before producers write";
+            "stop the producers and consumers, and run `vltava group reset-offsets --to-latest` for those partitions";
         found.push(Finding::new(PROBLEM, format!("group {id}"), what).fix(fix));
     }
     found
