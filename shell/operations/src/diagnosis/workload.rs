@@ -119,7 +119,8 @@ fn of_consumers(workload: &Workload) -> Vec<Finding> {
         let what = format!("its offset is beyond the end of {names}, as after a loss, so it can skip new records");
         let fix =
             "stop the producers and consumers, and run `vltava group reset-offsets --to-latest` for those partitions";
-        found.push(Finding::new(PROBLEM, format!("group {id}"), what).fix(fix));
+        // Only a note, because an application may commit any number as its offset.
+        found.push(Finding::new(NOTE, format!("group {id}"), what).fix(fix));
     }
     found
 }
