@@ -198,7 +198,7 @@ impl Cluster {
 
     /// Like `call`, restricted to these request versions, for a request whose meaning depends on its version.
     pub fn call_in(&mut self, now: Instant, target: Target, request: impl Into<Request>, versions: Range) -> Call {
-        self.call_delayed(now, target, request, (versions, 0))
+        self.call_delayed(now, target, request, versions, 0)
     }
 
     /// Like `call_in`, for a request whose response the broker may delay by `delay_ms`.
@@ -207,7 +207,8 @@ impl Cluster {
         now: Instant,
         target: Target,
         request: impl Into<Request>,
-        (versions, delay_ms): (Range, u64),
+        versions: Range,
+        delay_ms: u64,
     ) -> Call {
         self.hold(target, request.into(), versions, now.plus_ms(self.options.request_timeout_ms).plus_ms(delay_ms), now)
     }

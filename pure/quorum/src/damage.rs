@@ -32,7 +32,7 @@ pub(crate) fn find(disk: &DynDisk, trust: Trust) -> Result<Option<String>, Strin
     let epoch_max = stored.map_or(LeaderEpoch(i32::MAX), |stored| stored.epoch.max(end.epoch));
     let mut finding = None;
     for path in segments(disk)? {
-        if let Err(why) = continue_log(&read(disk, &path)?, (covered, epoch_max), &mut end) {
+        if let Err(why) = continue_log(&read(disk, &path)?, covered, epoch_max, &mut end) {
             finding = Some(format!("{} {why}", disk.describe(&path)));
             break;
         }
@@ -46,7 +46,7 @@ pub(crate) fn find(disk: &DynDisk, trust: Trust) -> Result<Option<String>, Strin
 }
 
 /// Advances `end` over a segment. The snapshot has the records below `covered`, so their state does not matter.
-fn continue_log(bytes: &[u8], (covered, epoch_max): (Offset, LeaderEpoch), end: &mut SnapshotId) -> Result<(), String> {
+fn continue_log(bytes: &[u8], covered: Offset, epoch_max: LeaderEpoch, end: &mut SnapshotId) -> Result<(), String> {
     let mut rest = bytes;
     for (header, position) in intact_batches(bytes) {
         rest = &bytes[position + header.size_bytes()..];

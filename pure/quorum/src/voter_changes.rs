@@ -37,7 +37,7 @@ fn check_voter(voter: ReplicaKey, endpoint: Option<&Endpoint>) -> Result<(), Rej
 impl Quorum {
     pub(crate) fn on_add_voter(&mut self, now: Now, token: u64, add: &AddVoter) {
         let voters = self.check_add(now, add);
-        self.change(now, Response::AddVoter, voters, (token, add.timeout_ms, add.when_committed));
+        self.change(now, Response::AddVoter, voters, token, add.timeout_ms, add.when_committed);
     }
 
     fn check_add(&mut self, now: Now, add: &AddVoter) -> Result<VoterSet, Rejection> {
@@ -60,7 +60,7 @@ impl Quorum {
 
     pub(crate) fn on_remove_voter(&mut self, now: Now, token: u64, remove: &RemoveVoter) {
         let voters = self.check_remove(remove);
-        self.change(now, Response::RemoveVoter, voters, (token, CHANGE_MS, true));
+        self.change(now, Response::RemoveVoter, voters, token, CHANGE_MS, true);
     }
 
     fn check_remove(&mut self, remove: &RemoveVoter) -> Result<VoterSet, Rejection> {
@@ -80,7 +80,7 @@ impl Quorum {
     pub(crate) fn on_update_voter(&mut self, now: Now, token: u64, update: &UpdateVoter) {
         let voters = self.check_update(update);
         // A Kafka voter does not fetch until it has the response, and the commit may need it.
-        self.change(now, Response::UpdateVoter, voters, (token, CHANGE_MS, false));
+        self.change(now, Response::UpdateVoter, voters, token, CHANGE_MS, false);
     }
 
     fn check_update(&mut self, update: &UpdateVoter) -> Result<VoterSet, Rejection> {
@@ -120,8 +120,15 @@ impl Quorum {
         self.storage.voters_offset().is_some_and(|offset| offset >= self.high_watermark)
     }
 
-    fn change(&mut self, now: Now, respond: Respond, voters: Result<VoterSet, Rejection>, to: (u64, u64, bool)) {
-        let (token, timeout_ms, when_committed) = to;
+    fn change(
+        &mut self,
+        now: Now,
+        respond: Respond,
+        voters: Result<VoterSet, Rejection>,
+        token: u64,
+        timeout_ms: u64,
+        when_committed: bool,
+    ) {
         let voters = match voters {
             Ok(voters) => voters,
             Err((error, message)) => return self.reply_change(token, respond, error, &message),

@@ -160,12 +160,13 @@ impl Builder {
             write_nullable(&mut encoded, *value);
         }
         let count = i32::try_from(headers.len()).expect("no record has so many headers");
-        self.push(self.last_offset_delta + 1, timestamp, key, value, (count, &encoded));
+        self.push(self.last_offset_delta + 1, timestamp, key, value, count, &encoded);
     }
 
     /// Appends a record unchanged at its own offset, which must be above all others in the batch.
     pub fn append_record(&mut self, record: &Record<'_>) {
-        self.push(self.offset_delta(record), record.timestamp, record.key, record.value, record.headers.encoded());
+        let (count, headers) = record.headers.encoded();
+        self.push(self.offset_delta(record), record.timestamp, record.key, record.value, count, headers);
     }
 
     /// Appends a record up to its key. The caller must put the other `rest_bytes` of it behind what `drain` returns next.
@@ -192,7 +193,8 @@ impl Builder {
         timestamp: Timestamp,
         key: Option<&[u8]>,
         value: Option<&[u8]>,
-        (header_count, headers): (i32, &[u8]),
+        header_count: i32,
+        headers: &[u8],
     ) {
         let rest_bytes = nullable_size(value) + size::varlong(header_count.into()) + headers.len();
         self.push_start(offset_delta, timestamp, key, rest_bytes);

@@ -177,7 +177,7 @@ fn validate_batch(
     // Control batches are never recompressed.
     let target = rules.target_codec.filter(|(target, _)| *target != codec && !header.attributes.is_control());
     match target {
-        Some((target, level)) => recompress(&mut batch, codec, (target, level), rules)?,
+        Some((target, level)) => recompress(&mut batch, codec, target, level, rules)?,
         None => check_body(&mut batch, codec, rules, known)?,
     }
     if rules.client {
@@ -224,7 +224,7 @@ fn check_body(batch: &mut Batch, codec: Codec, rules: &Rules, known: Option<Batc
 }
 
 /// Validates the records and recompresses them.
-fn recompress(batch: &mut Batch, from: Codec, (to, level): (Codec, i32), rules: &Rules) -> Result<(), Rejected> {
+fn recompress(batch: &mut Batch, from: Codec, to: Codec, level: i32, rules: &Rules) -> Result<(), Rejected> {
     let (summary, plain_bytes) = BatchSummary::of(&batch.header, &batch.body, rules)?;
     summary.check(&batch.header, &batch.body, rules)?;
     (batch.min_timestamp, batch.header.max_timestamp) = summary.timestamps();

@@ -284,7 +284,7 @@ impl Partition {
         let Ok((end, index)) = self.state_at(context, first_needed) else { return Ok(false) };
         let start = restart.leader_start.max(view.manifest.start);
         let resume = Resume { start, end, producers: &index.producers, epochs: &view.manifest.epochs };
-        let has_restarted = restart_behind(context, (&mut self.reader.coverage, u64::MAX), log, &view, &resume)?;
+        let has_restarted = restart_behind(context, &mut self.reader.coverage, u64::MAX, log, &view, &resume)?;
         self.restart.take_if(|_| has_restarted);
         Ok(has_restarted)
     }
@@ -323,7 +323,7 @@ impl Partition {
                 let (start, end) = (manifest.start, manifest.next_offset());
                 let resume = Resume { start, end, producers: &index.producers, epochs: &manifest.epochs };
                 // The partition has no leader meanwhile, so a large log is not read back.
-                if !restart_behind(context, (&mut self.reader.coverage, offload::BYTES_MAX), log, &view, &resume)? {
+                if !restart_behind(context, &mut self.reader.coverage, offload::BYTES_MAX, log, &view, &resume)? {
                     return Ok(false);
                 }
             }
@@ -391,7 +391,8 @@ impl Partition {
 /// Returns false, and changes nothing, while it reads, or if it would truncate committed records.
 fn restart_behind(
     context: &mut Context<'_>,
-    (coverage, read_bytes_max): (&mut Coverage, u64),
+    coverage: &mut Coverage,
+    read_bytes_max: u64,
     log: &mut Log,
     view: &View,
     resume: &Resume<'_>,

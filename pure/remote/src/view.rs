@@ -86,8 +86,10 @@ impl Listing {
     /// A manifest is of another history if it has another `origin`. One that `manifest` lists as kept does not count.
     pub fn check_history(
         &self,
-        (bucket, keys): (&dyn Bucket, &PartitionKeys),
-        (current, manifest): (ManifestId, &Manifest),
+        bucket: &dyn Bucket,
+        keys: &PartitionKeys,
+        current: ManifestId,
+        manifest: &Manifest,
         restored_offset: u64,
     ) -> Result<()> {
         let is_superseded = |id: &&ManifestId| {
@@ -116,7 +118,8 @@ impl Listing {
     /// The keys that a confirmed manifest supersedes, of those with a metadata offset from `first` on.
     pub fn older_than(
         &self,
-        (current, manifest): (ManifestId, &Manifest),
+        current: ManifestId,
+        manifest: &Manifest,
         keys: &PartitionKeys,
         first: u64,
     ) -> Vec<String> {
@@ -210,7 +213,7 @@ impl View {
                 read => {
                     // One listing is not a snapshot, so it cannot show that the manifest preceded every claim.
                     let (manifest, listing) = (read?, Listing::read(bucket, keys)?);
-                    listing.check_history((bucket, keys), (newest, &manifest), restored_offset)?;
+                    listing.check_history(bucket, keys, newest, &manifest, restored_offset)?;
                     return Ok(view(Arc::new(manifest), &listing));
                 }
             }

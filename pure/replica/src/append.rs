@@ -86,8 +86,10 @@ impl Replica {
     pub fn end_transaction(
         &mut self,
         now: Now,
-        (id, epoch): (ProducerId, ProducerEpoch),
-        (end, decided_at): (EndTransaction, Timestamp),
+        id: ProducerId,
+        epoch: ProducerEpoch,
+        end: EndTransaction,
+        decided_at: Timestamp,
         bumped: bool,
     ) -> Result<Appended, Rejected> {
         let (log, _) = self.leading().map_err(|failure| Rejected::new(failure.code, failure.message))?;
@@ -140,14 +142,15 @@ impl Replica {
     /// Appends a record set from a client or a coordinator. It is not copied before the write, unless the topic
     /// requires another codec.
     pub fn append(&mut self, now: Now, records: Bytes, origin: Origin, acks: Acks) -> Result<Appended, Rejected> {
-        self.append_inspected(now, (records, None), origin, acks)
+        self.append_inspected(now, records, None, origin, acks)
     }
 
     /// As `append`, with [`record::validate_inspected`].
     pub fn append_inspected(
         &mut self,
         now: Now,
-        (records, inspected): (Bytes, Option<&record::Inspected>),
+        records: Bytes,
+        inspected: Option<&record::Inspected>,
         origin: Origin,
         acks: Acks,
     ) -> Result<Appended, Rejected> {

@@ -120,14 +120,15 @@ impl LeaderState {
 
     fn propose(
         &mut self,
-        me: (NodeId, BrokerEpoch),
-        changes: (Vec<NodeId>, Vec<NodeId>),
+        me: NodeId,
+        own_epoch: BrokerEpoch,
+        leaves: Vec<NodeId>,
+        joins: Vec<NodeId>,
         as_of: IsrState,
     ) -> IsrProposal {
-        let (leaves, joins) = changes;
         let epoch_of = |id: NodeId| match self.followers.iter().find(|follower| follower.id == id) {
             Some(follower) => follower.broker_epoch,
-            None if id == me.0 => me.1,
+            None if id == me => own_epoch,
             None => BrokerEpoch::NONE,
         };
         let stay = self.isr.iter().filter(|id| !leaves.contains(id)).chain(&joins);
@@ -193,7 +194,8 @@ impl Replica {
                     Some(mine)
                         if changes != (Vec::new(), Vec::new()) || leading.leadership_check == LeadershipCheck::Open =>
                     {
-                        Some(leading.propose((me, mine), changes, as_of))
+                        let (leaves, joins) = changes;
+                        Some(leading.propose(me, mine, leaves, joins, as_of))
                     }
                     Some(_) | None => None,
                 }

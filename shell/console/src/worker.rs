@@ -96,7 +96,7 @@ impl Console {
             ))
         };
         let mut entry = Entry::new(peer);
-        let result = timeout(CALL_TIMEOUT, self.clone().respond(request, (peer, location), &mut entry)).await;
+        let result = timeout(CALL_TIMEOUT, self.clone().respond(request, peer, location, &mut entry)).await;
         let response = result.unwrap_or_else(|_| Err(late())).unwrap_or_else(|error| error.response());
         drop(permit);
         entry.record(&self, response.status());
@@ -107,7 +107,8 @@ impl Console {
     async fn respond(
         self: Rc<Console>,
         request: Request,
-        (peer, location): (IpAddr, Location),
+        peer: IpAddr,
+        location: Location,
         entry: &mut Entry,
     ) -> Result<Response, ApiError> {
         let (head, body) = request.into_parts();
@@ -118,7 +119,7 @@ impl Console {
             (&Method::POST, "sign-in") => {
                 let params = params(&head, body, BODY_BYTES_MAX).await?.only("user password mechanism")?;
                 *entry = Entry::sign_in(peer, &params);
-                return sessions::sign_in(&self, (peer, location), &head.headers, &params).await;
+                return sessions::sign_in(&self, peer, location, &head.headers, &params).await;
             }
             _ => {}
         }

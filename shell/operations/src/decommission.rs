@@ -21,7 +21,8 @@ pub async fn vote_obstacle(
     session: &dyn AdminSession,
     snapshot: &ClusterSnapshot,
     quorum: &Quorum,
-    (node, pending): (NodeId, &[NodeId]),
+    node: NodeId,
+    pending: &[NodeId],
 ) -> Option<String> {
     if quorum.voters.iter().find(|voter| voter.node == node)?.directory.is_zero() {
         return Some(format!(

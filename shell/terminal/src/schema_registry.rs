@@ -49,7 +49,7 @@ pub async fn of_cluster(session: &Session) -> Result<RegistryClient, CliError> {
     let bootstrap = vltava_client::addresses(&connection.bootstrap).map_err(session.context("connecting"))?;
     let cluster = session.request("describing the cluster", session.client.describe_cluster()).await?;
     let configured = configured_addresses(&session.client, &cluster, &bootstrap);
-    discover_or(&bootstrap, configured, (&cluster.cluster_id, &connection.options), connection.request_timeout()).await
+    discover_or(&bootstrap, configured, &cluster.cluster_id, &connection.options, connection.request_timeout()).await
 }
 
 pub async fn codec(session: &Session, url: Option<&str>, context: Option<&str>) -> Result<Codec, CliError> {

@@ -260,7 +260,7 @@ impl Restore {
             };
             let (is_compacted, arrivals) = (source.plan.manifest.is_compacted, &source.plan.manifest.arrivals);
             let source = CopySource { objects, pieces: &pieces, is_compacted, arrivals, reload };
-            source.copy(start, (Objects { keys, ..objects }, name), now)
+            source.copy(start, Objects { keys, ..objects }, name, now)
         })?;
         Ok(Copied { damage: [source.damage.clone(), copied.damage].concat(), ..copied })
     }

@@ -67,7 +67,7 @@ impl<T: Default> Producer<T> {
         }
         let partition = match message.partition {
             Some(partition) => partition,
-            None => topic.partition(now.at, (message, size), &self.options, &mut self.cluster).map_err(|why| {
+            None => topic.partition(now.at, message, size, &self.options, &mut self.cluster).map_err(|why| {
                 let code = ErrorCode::INVALID_RECORD;
                 EnqueueError::Refused(SendError::Refused { code, message: Some(why) })
             })?,

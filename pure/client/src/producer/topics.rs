@@ -42,7 +42,8 @@ impl<T: Default> TopicState<T> {
     pub fn partition(
         &mut self,
         now: Instant,
-        (record, size): (&ProducerRecord, usize),
+        record: &ProducerRecord,
+        size: usize,
         options: &ProducerOptions,
         cluster: &mut Cluster,
     ) -> Result<PartitionIndex, String> {

@@ -92,7 +92,7 @@ impl Baselines {
     }
 
     /// The baseline that applies to the topic with this id.
-    pub fn get(&self, cluster: &dyn Cluster, group: &Text, (name, id): (&Text, Uuid)) -> Option<&Baseline> {
+    pub fn get(&self, cluster: &dyn Cluster, group: &Text, name: &Text, id: Uuid) -> Option<&Baseline> {
         self.stored(group, name).filter(|baseline| baseline.applies_to(id) && !cluster.has_kafka_brokers())
     }
 
@@ -104,7 +104,7 @@ impl Baselines {
     ) -> impl Iterator<Item = (&'a Text, Uuid, Vec<PartitionIndex>)> {
         self.of(&group.id).iter().filter_map(move |(name, stored)| {
             let topic = cluster.topic(name).filter(|topic| topic.partitions > stored.partitions)?;
-            let (baseline, offsets) = (self.get(cluster, &group.id, (name, topic.id))?, group.offsets.get(name));
+            let (baseline, offsets) = (self.get(cluster, &group.id, name, topic.id)?, group.offsets.get(name));
             let has_offset = |at: &PartitionIndex| offsets.is_some_and(|offsets| offsets.contains_key(at));
             let later = (baseline.partitions..topic.partitions).map(PartitionIndex);
             let unread = Vec::from_iter(later.filter(|at| baseline.is_added(*at) && !has_offset(at)));

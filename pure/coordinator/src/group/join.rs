@@ -44,7 +44,7 @@ impl Group {
         let member = Text::from(format!("{stem}-{}", step.random_uuid()));
         let replaced = join.instance.as_ref().and_then(|instance| self.static_member(instance)).cloned();
         if let Some(old) = replaced {
-            self.replace_static_member(step, token, (&old, &member), join);
+            self.replace_static_member(step, token, &old, &member, join);
         } else if join.instance.is_none() && join.requires_known_member {
             if self.pending.len() >= GROUP_PENDING_MEMBERS_MAX {
                 return step.respond(token, refusal(Text::default(), ErrorCode::GROUP_MAX_SIZE_REACHED));
@@ -137,7 +137,7 @@ impl Group {
     }
 
     /// A static member has rejoined without a member id. It replaces its previous incarnation, which is fenced.
-    fn replace_static_member(&mut self, step: &mut Step, token: Token, (old, new): (&Text, &Text), join: Join) {
+    fn replace_static_member(&mut self, step: &mut Step, token: Token, old: &Text, new: &Text, join: Join) {
         let leader_before = self.leader.clone();
         if let Some(waiting) = self.take_joining(old) {
             step.respond(waiting, refusal(old.clone(), ErrorCode::FENCED_INSTANCE_ID));

@@ -158,7 +158,7 @@ pub(super) fn fetch(step: &mut Step, group: Option<&Group>, fetch: OffsetFetch) 
 fn fetch_topic(step: &Step, group: Option<&Group>, topic: FetchTopic) -> FetchedTopic {
     let offsets = group.and_then(|group| group.offsets.get(&topic.name));
     let baseline =
-        group.and_then(|group| step.baselines.get(&*step.metadata.cluster, &group.id, (&topic.name, topic.id)));
+        group.and_then(|group| step.baselines.get(&*step.metadata.cluster, &group.id, &topic.name, topic.id));
     let find = |partition: PartitionIndex| {
         let found = offsets.and_then(|offsets| offsets.get(&partition));
         match found.filter(|committed| !committed.is_of_other_topic(topic.id)) {
@@ -221,7 +221,7 @@ pub(super) fn delete(step: &mut Step, group: Option<&Group>, delete: OffsetDelet
         let is_subscribed = group.is_subscribed(&name);
         let error = if is_subscribed { ErrorCode::GROUP_SUBSCRIBED_TO_TOPIC } else { ErrorCode::NONE };
         let (cluster, offsets) = (&*step.metadata.cluster, group.offsets.get(&name));
-        let baseline = cluster.topic(&name).and_then(|topic| step.baselines.get(cluster, &group.id, (&name, topic.id)));
+        let baseline = cluster.topic(&name).and_then(|topic| step.baselines.get(cluster, &group.id, &name, topic.id));
         // The start of an added partition looks like a committed offset, and is deleted like one.
         let exists = |at: PartitionIndex| {
             offsets.is_some_and(|offsets| offsets.contains_key(&at)) || baseline.is_some_and(|it| it.is_added(at))

@@ -63,7 +63,7 @@ impl Coordinator {
             Key::Modern { record_type, .. } => self.is_loaded && record_type.is_metadata,
             Key::Baseline { .. } | Key::Other => false,
         };
-        if self.apply(transaction, (read, key), value)? {
+        if self.apply(transaction, read, key, value)? {
             self.account(&id);
             if may_outdate {
                 self.baselines.outdate(&id);
@@ -76,7 +76,8 @@ impl Coordinator {
     fn apply(
         &mut self,
         transaction: Option<ProducerId>,
-        (read, key): (Key, &Bytes),
+        read: Key,
+        key: &Bytes,
         value: Option<&Bytes>,
     ) -> Result<bool, Corrupt> {
         match (read, value) {

@@ -87,7 +87,8 @@ impl Log {
         &mut self,
         now: Timestamp,
         contents: &Contents,
-        (mut uncertain_from, last_writes): (Offset, &LastWrites),
+        mut uncertain_from: Offset,
+        last_writes: &LastWrites,
         notes: &mut Vec<String>,
     ) -> Result<(), Error> {
         if contents.has_unwritten_arrivals {

@@ -275,7 +275,8 @@ impl CleanJob {
         &self,
         reader: &'r mut BatchReader<'_>,
         source: &Source,
-        (left, digest): (&mut Range<Offset>, &mut Digest),
+        left: &mut Range<Offset>,
+        digest: &mut Digest,
     ) -> Result<Option<(Header, &'r [u8])>, Error> {
         let (path, position) = (|| log_path(self.partition_dir(), source.base), reader.position());
         let Some((header, batch)) = reader.next().map_err(|stop| stop.into_error(path))? else { return Ok(None) };

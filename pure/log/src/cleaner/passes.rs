@@ -151,7 +151,7 @@ impl CleanJob {
         let Mapping { cursor, map, transactions } = mapping;
         while let Some(source) = self.sources.get(cursor.source) {
             let end = self.sources.get(cursor.source + 1).map_or(self.end, |next| next.base);
-            let ended = self.read((source, end), cursor, io, |header, batch| {
+            let ended = self.read(source, end, cursor, io, |header, batch| {
                 if header.attributes.is_control() {
                     transactions.marker(header, batch);
                 } else if !transactions.data(header) && !self.map_keys(&mut map.latest, header, batch)? {
@@ -191,7 +191,7 @@ impl CleanJob {
             if is_new {
                 output.add_source(source);
             }
-            let ended = self.read((source, end), cursor, io, |header, batch| {
+            let ended = self.read(source, end, cursor, io, |header, batch| {
                 let before = output.segment.bytes;
                 output.dropped = self.clean_batch(header, batch, map, transactions, output)?;
                 Ok(ControlFlow::Continue(output.segment.bytes - before))
@@ -217,7 +217,8 @@ impl CleanJob {
     /// Visits the batches of a source from the cursor on, and advances it. `visit` returns the bytes that it has written.
     fn read(
         &self,
-        (source, end): (&Source, Offset),
+        source: &Source,
+        end: Offset,
         cursor: &mut Cursor,
         io: &mut Io,
         mut visit: impl FnMut(&Header, &[u8]) -> Result<ControlFlow<(), u32>, Error>,
@@ -226,7 +227,7 @@ impl CleanJob {
         let mut reader = BatchReader::resume(&file, cursor.position..source.bytes, io.bytes_max.min(READ_BYTES));
         let left = cursor.left.get_or_insert(source.base..end);
         while io.bytes < io.bytes_max {
-            let Some((header, batch)) = self.next(&mut reader, source, (left, &mut cursor.digest))? else {
+            let Some((header, batch)) = self.next(&mut reader, source, left, &mut cursor.digest)? else {
                 *cursor = Cursor::at(cursor.source + 1);
                 return Ok(End::Source);
             };

@@ -48,7 +48,8 @@ impl<'a> Inspection<'a> {
     /// Also notes the leader epochs in `log`. `stored` is their checkpoint.
     pub(crate) fn read(
         &mut self,
-        (file, length): (&DynFile, u32),
+        file: &DynFile,
+        length: u32,
         end: Option<Offset>,
         stored: &Epochs,
         log: &mut Log,
@@ -56,7 +57,7 @@ impl<'a> Inspection<'a> {
         let Segment { base, changed, .. } = self.segment;
         let epochs = self.audit.inspected_epochs(stored, end);
         let limit = end.map_or(reach(base), |end| end.min(reach(base)));
-        let begin = || Walk::new((file, length), limit, &epochs.all, Place::start_of(base));
+        let begin = || Walk::new(file, length, limit, &epochs.all, Place::start_of(base));
         let mut walk = begin().expecting(self.expected.digest);
         if self.expected.head.contradicts(&walk.head(base)) {
             return Err(loss(self.dir, base, 0, FOREIGN));

@@ -151,7 +151,7 @@ impl<'a> Loader<'a> {
         let (mut inspection, length) = (Inspection::new(self.dir, self.audit, segment), file.map_or(0, |it| it.1));
         let end = inspection.end(length, next)?;
         match file {
-            Some(file) => inspection.read(file, end, epochs, self.log)?,
+            Some((file, _)) => inspection.read(file, length, end, epochs, self.log)?,
             None if end.is_none() => return Err(audit::loss(self.dir, base, 0, "the last segment is missing")),
             None => {}
         }
@@ -274,7 +274,7 @@ impl<'a> Loader<'a> {
             // high, the intact batches behind it would seem to be the damaged ones, and be cut off.
             let verifies =
                 self.recovery.trust != Trust::Stopped || found.header.lacks_records() || !scan.confirms(&found)?;
-            if let Err(why) = self.check(file, &found, (segment.base, expected), verifies)? {
+            if let Err(why) = self.check(file, &found, segment.base, expected, verifies)? {
                 types::mark!(
                     "clean-start-verifies-unconfirmed-batch",
                     self.recovery.trust == Trust::Stopped && verifies
@@ -309,7 +309,8 @@ impl<'a> Loader<'a> {
         &self,
         file: &DynFile,
         found: &Found,
-        (base, expected): (Offset, Offset),
+        base: Offset,
+        expected: Offset,
         verifies: bool,
     ) -> Result<Result<(), Invalid>, Error> {
         let header = &found.header;

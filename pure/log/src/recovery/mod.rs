@@ -128,7 +128,7 @@ impl Recovery {
         list: &SegmentList,
         epoch: Option<LeaderEpoch>,
     ) -> Result<(Log, Report), Error> {
-        self.attempt((evidence, list), epoch, None)
+        self.attempt(evidence, list, epoch, None)
     }
 
     /// As `run`, for a log without another copy. It opens with [`Log::damaged_offsets`], unless serving the others could give
@@ -137,7 +137,7 @@ impl Recovery {
         let evidence = Evidence { committed_offset: None, ..evidence };
         let mut damaged = list.has_damage().then(BTreeSet::new);
         loop {
-            let result = self.attempt((evidence, list), None, damaged.as_ref());
+            let result = self.attempt(evidence, list, None, damaged.as_ref());
             let Some(base) = result.as_ref().err().and_then(Error::damaged_segment) else {
                 return result;
             };
@@ -150,7 +150,8 @@ impl Recovery {
 
     fn attempt(
         &self,
-        (evidence, list): (Evidence, &SegmentList),
+        evidence: Evidence,
+        list: &SegmentList,
         epoch: Option<LeaderEpoch>,
         damaged: Option<&BTreeSet<Offset>>,
     ) -> Result<(Log, Report), Error> {
@@ -219,7 +220,7 @@ impl Recovery {
         }
         let has_crashed = self.trust != Trust::Stopped && !evidence.is_takeover;
         let uncertain_from = if has_crashed { log.synced_offset() } else { log.end };
-        log.load_arrivals(self.now.wall, &contents, (uncertain_from, &last_writes), &mut report.notes)?;
+        log.load_arrivals(self.now.wall, &contents, uncertain_from, &last_writes, &mut report.notes)?;
         self.write_derived_files(&mut log, &epochs)?;
         self.remove_markers(&log, &contents, &mut report)?;
         if self.trust == Trust::Killed {

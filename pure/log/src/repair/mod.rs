@@ -93,12 +93,12 @@ impl Step {
     pub fn run(self, epoch: Option<LeaderEpoch>) -> Result<Stepped, Error> {
         let mut notes = Vec::new();
         let survey = match self.action {
-            Action::Survey => Survey::take(&self.recovery, (self.evidence, &self.fingerprints), epoch, &mut notes)?,
+            Action::Survey => Survey::take(&self.recovery, self.evidence, &self.fingerprints, epoch, &mut notes)?,
             Action::Patch(survey, patch) => {
-                rewrite::patch((&self.recovery, self.evidence, &self.fingerprints), survey, &patch, &mut notes)?
+                rewrite::patch(&self.recovery, self.evidence, &self.fingerprints, survey, &patch, &mut notes)?
             }
             Action::Finish(survey, ending) => {
-                rewrite::finish((&self.recovery, self.evidence, &self.fingerprints), survey, ending, &mut notes)?
+                rewrite::finish(&self.recovery, self.evidence, &self.fingerprints, survey, ending, &mut notes)?
             }
         };
         Ok(Stepped { survey, notes })

@@ -37,7 +37,9 @@ struct Rewriter<'a> {
 
 /// Fills the beginning of a hole in place. A crash leaves it damaged or filled.
 pub(super) fn patch(
-    (recovery, evidence, list): (&Recovery, Evidence, &SegmentList),
+    recovery: &Recovery,
+    evidence: Evidence,
+    list: &SegmentList,
     mut survey: Survey,
     patch: &Patch,
     notes: &mut Vec<String>,
@@ -71,7 +73,9 @@ pub(super) fn patch(
 }
 
 pub(super) fn finish(
-    (recovery, evidence, list): (&Recovery, Evidence, &SegmentList),
+    recovery: &Recovery,
+    evidence: Evidence,
+    list: &SegmentList,
     mut survey: Survey,
     ending: Ending,
     notes: &mut Vec<String>,

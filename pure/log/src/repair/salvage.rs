@@ -134,7 +134,7 @@ impl Salvage {
             let Some(file) = existing(self.disk.open(&path, Open::Read))? else { break };
             let length = u32::try_from(file.length()?).unwrap_or(u32::MAX);
             let limit = segments.get(at + 1).copied().unwrap_or(reach(*base));
-            let mut walk = Walk::new((&file, length), limit, &epochs, Place::start_of(*base));
+            let mut walk = Walk::new(&file, length, limit, &epochs, Place::start_of(*base));
             if self.fingerprints.contradicts(&walk.head(*base)) {
                 if has_begun {
                     break;

@@ -114,7 +114,7 @@ impl Scrub {
         if place.position == 0 && self.aborted_digest != 0 {
             txn_index::read_verified(dir, base, self.aborted_digest)?;
         }
-        let mut walk = Walk::new((&file, self.bytes), self.limit, &self.epochs.all, *place).expecting(self.digest);
+        let mut walk = Walk::new(&file, self.bytes, self.limit, &self.epochs.all, *place).expecting(self.digest);
         if place.position == 0 && self.head.contradicts(&walk.head(base)) {
             return Err(corrupt(0, FOREIGN.to_owned()));
         }

@@ -64,7 +64,8 @@ pub struct Survey {
 impl Survey {
     pub(super) fn take(
         recovery: &Recovery,
-        (evidence, list): (Evidence, &SegmentList),
+        evidence: Evidence,
+        list: &SegmentList,
         epoch: Option<LeaderEpoch>,
         notes: &mut Vec<String>,
     ) -> Result<Survey, Error> {
@@ -347,7 +348,7 @@ impl Surveyor<'_> {
         // The operator gives up what the inspection has reported, so both must reject the same batches.
         let inspected = earlier.map(|_| self.audit.inspected_epochs(&known.all, next.or(final_end)));
         let epochs = inspected.unwrap_or_else(|| known.clone());
-        let begin = || Walk::new((&file, length), limit, &epochs.all, Place::start_of(base));
+        let begin = || Walk::new(&file, length, limit, &epochs.all, Place::start_of(base));
         let mut walk = begin().expecting(digest);
         let (mut place, before) = (walk.place, self.survey.clone());
         let has_failed = self.audit.evidence.summary.is_some_and(|summary| summary.is_interrupted);
@@ -366,7 +367,7 @@ impl Surveyor<'_> {
                     self.add(base, found.position..length, after..limit, FOREIGN);
                     break;
                 }
-                Part::Intact(found) if let Some(why) = self.doubt(&mut walk, &found, (base, after), is_unbounded) => {
+                Part::Intact(found) if let Some(why) = self.doubt(&mut walk, &found, base, after, is_unbounded) => {
                     self.add(base, found.position..found.end(), after..limit, &why);
                     walk.place = Place { position: found.end(), ..place };
                 }
@@ -395,7 +396,7 @@ impl Surveyor<'_> {
         }
         self.note_claimed(&mut walk, base);
         if let Some(next) = next.filter(|next| place.after < *next && self.open_hole(base).is_none()) {
-            self.cross_gap((base, length), place.after..next)?;
+            self.cross_gap(base, length, place.after..next)?;
         }
         Ok(!(self.is_open() && self.is_beyond_repair()))
     }
@@ -408,7 +409,7 @@ impl Surveyor<'_> {
         Some(is_own)
     }
 
-    fn cross_gap(&mut self, (base, length): (Offset, u32), gap: Range<Offset>) -> Result<(), Error> {
+    fn cross_gap(&mut self, base: Offset, length: u32, gap: Range<Offset>) -> Result<(), Error> {
         let has_orphans = self.contents.orphans.range(gap.clone()).next().is_some();
         let marked_start = gaps::marked_start(self.recovery.partition_dir(), self.contents, gap.end)?;
         if marked_start.is_some_and(|start| start <= gap.start) && !has_orphans && self.audit.growth(gap.clone()) >= 0 {
@@ -430,7 +431,8 @@ impl Surveyor<'_> {
         &mut self,
         walk: &mut Walk<'_>,
         found: &Found,
-        (segment, after): (Offset, Offset),
+        segment: Offset,
+        after: Offset,
         is_unbounded: bool,
     ) -> Option<String> {
         let Header { base_offset, leader_epoch, .. } = found.header;
@@ -451,7 +453,7 @@ impl Surveyor<'_> {
         {
             return Some(format!("the base offset {base_offset} of a batch leaves no room for the damaged ones"));
         }
-        (base_offset > after && self.judge_gap(walk, found, (segment, after), is_unbounded) == Verdict::Damaged)
+        (base_offset > after && self.judge_gap(walk, found, segment, after, is_unbounded) == Verdict::Damaged)
             .then(|| format!("nothing confirms the base offset {base_offset} of a batch, which leaves a gap"))
     }
 
@@ -468,7 +470,7 @@ impl Surveyor<'_> {
         if let Some(&next) = self.contents.segments.iter().find(|base| **base > segment && later.len() < LOOKAHEAD)
             && let Ok((file, length)) = self.open(next)
         {
-            later.extend(Walk::new((&file, length), reach(next), stored, Place::start_of(next)).next_epochs());
+            later.extend(Walk::new(&file, length, reach(next), stored, Place::start_of(next)).next_epochs());
         }
         later.iter().take(LOOKAHEAD).filter(|it| earlier.contains(it)).count() > LOOKAHEAD / 2
     }
@@ -484,7 +486,8 @@ impl Surveyor<'_> {
         &mut self,
         walk: &mut Walk<'_>,
         found: &Found,
-        (segment, after): (Offset, Offset),
+        segment: Offset,
+        after: Offset,
         is_unbounded: bool,
     ) -> Verdict {
         let kind = match (self.audit.evidence.is_only_replica, self.survey.is_compacted) {

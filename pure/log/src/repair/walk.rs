@@ -89,7 +89,7 @@ pub(crate) struct Walk<'a> {
 }
 
 impl<'a> Walk<'a> {
-    pub fn new((file, length): (&'a DynFile, u32), limit: Offset, epochs: &'a Epochs, place: Place) -> Walk<'a> {
+    pub fn new(file: &'a DynFile, length: u32, limit: Offset, epochs: &'a Epochs, place: Place) -> Walk<'a> {
         Walk { file, length, limit, epochs, expected: Digest::default(), place, buffer: Vec::new(), buffer_at: 0 }
     }
 
@@ -384,7 +384,7 @@ impl<'a> Walk<'a> {
 /// Whether the disk returns `length` bytes of intact batches within `offsets`, which begin with those of `expected`.
 pub(crate) fn holds(file: &DynFile, length: u32, offsets: Range<Offset>, expected: Digest) -> bool {
     let (epochs, mut digest) = (Epochs::default(), Digest::default());
-    let mut walk = Walk::new((file, length), offsets.end, &epochs, Place::start_of(offsets.start));
+    let mut walk = Walk::new(file, length, offsets.end, &epochs, Place::start_of(offsets.start));
     let mut has_begun = digest == expected;
     while let Ok(found) = walk.batch_at(digest.bytes)
         && walk.is_in_range(&found.header)

@@ -66,7 +66,7 @@ impl Log {
         }
         let markers = self.markers(batches)?;
         self.delay_first_expiry(now.at);
-        let stored = self.store(now, batches, (epoch, origin), bytes);
+        let stored = self.store(now, batches, epoch, origin, bytes);
         if stored.is_err() && origin == Origin::Client {
             self.refuse(batches.iter().map(|batch| batch.header));
         }
@@ -95,7 +95,8 @@ impl Log {
         &mut self,
         now: Now,
         batches: &mut [Batch],
-        (epoch, origin): (LeaderEpoch, Origin),
+        epoch: LeaderEpoch,
+        origin: Origin,
         bytes: u32,
     ) -> Result<(Offset, Timestamp), Error> {
         let base_offset = self.end;

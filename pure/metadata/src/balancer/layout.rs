@@ -11,6 +11,13 @@ use types::{NodeId, PartitionIndex, Text, TopicPartition};
 /// A move that restores a replica may fill a disk up to this percentage.
 pub(super) const HEALING_PERCENT_MAX: u64 = 95;
 
+/// The brokers between which a replica moves.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Transfer {
+    pub from: NodeId,
+    pub to: NodeId,
+}
+
 /// The size in bytes, and the bytes appended per second.
 pub(super) type Weight = [i128; 2];
 pub(super) const BYTES: usize = 0;
@@ -113,13 +120,13 @@ impl<'a> Layout<'a> {
         self.items.push(item);
     }
 
-    pub fn apply(&mut self, at: usize, (from, to): (NodeId, NodeId), reason: Reason) {
-        self.begin(at, (from, to));
+    pub fn apply(&mut self, at: usize, transfer @ Transfer { from, to }: Transfer, reason: Reason) {
+        self.begin(at, transfer);
         self.moves.push(Step { at, from, to, reason });
     }
 
     /// Counts a replica for its new broker.
-    pub fn begin(&mut self, at: usize, (from, to): (NodeId, NodeId)) {
+    pub fn begin(&mut self, at: usize, Transfer { from, to }: Transfer) {
         let item = &mut self.items[at];
         item.is_moving = true;
         self.members.get_mut(&from).into_iter().for_each(|source| source.count(item.weight, -1));
@@ -129,7 +136,7 @@ impl<'a> Layout<'a> {
     }
 
     /// Takes a move that has begun as done, so that its partition may move again.
-    pub fn complete(&mut self, at: usize, (from, to): (NodeId, NodeId)) {
+    pub fn complete(&mut self, at: usize, Transfer { from, to }: Transfer) {
         let item = &mut self.items[at];
         item.is_moving = false;
         item.replicas.to_mut().iter_mut().filter(|node| **node == from).for_each(|node| *node = to);
@@ -162,17 +169,17 @@ impl<'a> Layout<'a> {
     }
 
     /// Whether the partition has a replica in its leader rack after this move.
-    pub fn has_leader_rack_after(&self, at: usize, (from, to): (NodeId, NodeId)) -> bool {
+    pub fn has_leader_rack_after(&self, at: usize, Transfer { from, to }: Transfer) -> bool {
         self.items[at].replicas.iter().any(|node| self.is_in_leader_rack(at, if *node == from { to } else { *node }))
     }
 
-    pub fn may_balance(&self, at: usize, pair: (NodeId, NodeId)) -> bool {
+    pub fn may_balance(&self, at: usize, transfer: Transfer) -> bool {
         let item = &self.items[at];
-        !item.is_pinned && item.is_in_sync && self.fits(at, pair)
+        !item.is_pinned && item.is_in_sync && self.fits(at, transfer)
     }
 
     /// Whether the target has room, and the partition spans as many racks afterwards and keeps its leader rack.
-    pub fn fits(&self, at: usize, (from, to): (NodeId, NodeId)) -> bool {
+    pub fn fits(&self, at: usize, Transfer { from, to }: Transfer) -> bool {
         let item = &self.items[at];
         let keeps_racks = || {
             let others = self.other_racks(at, from);
@@ -183,7 +190,7 @@ impl<'a> Layout<'a> {
             && !item.replicas.contains(&to)
             && item.weight[BYTES] <= self.members[&to].room
             && keeps_racks()
-            && (!self.is_in_leader_rack(at, from) || self.has_leader_rack_after(at, (from, to)))
+            && (!self.is_in_leader_rack(at, from) || self.has_leader_rack_after(at, Transfer { from, to }))
     }
 }
 

@@ -87,7 +87,7 @@ impl<'a> Leaders<'a> {
             let lighter = came_from.keys().copied().filter(|node| self.counts[node] + 2 <= most);
             let (mut to, mut path) = (lighter.min_by_key(|node| (self.counts[node], *node))?, Vec::new());
             while let Some(previous) = came_from.get(&to).copied() {
-                path.push((self.choose((previous, to))?, previous, to));
+                path.push((self.choose(previous, to)?, previous, to));
                 to = previous;
             }
             Some(path)
@@ -110,7 +110,7 @@ impl<'a> Leaders<'a> {
     }
 
     /// Prefers the topic that is the most uneven between the two.
-    fn choose(&self, (from, to): (NodeId, NodeId)) -> Option<usize> {
+    fn choose(&self, from: NodeId, to: NodeId) -> Option<usize> {
         let count = |topic, node| self.of_topics.get(&(topic, node)).copied().unwrap_or(0);
         let topics = self.transfers.get(&from)?.get(&to)?.iter().take(TOPICS_MAX);
         topics.min_by_key(|(topic, _)| count(**topic, to) - count(**topic, from))?.1.first().copied()

@@ -14,7 +14,7 @@
 //! - No move reduces a partition's racks. None goes to a node that is in maintenance, or degraded by more than a wrong
 //!   clock.
 
-use super::layout::{BYTES, Layout, Origin, Step, TRAFFIC, Weight};
+use super::layout::{BYTES, Layout, Origin, Step, TRAFFIC, Transfer, Weight};
 use super::{
     Absent, Leaders, Load, Mode, Move, Planned, Policy, Reason, Reorder, Successors, next_directory_move, started,
     topics,
@@ -174,7 +174,7 @@ impl Situation {
             let (partition, state) = origins[at];
             let to = self.check_source(state, from, reason);
             match to.and_then(|()| replacement(layout, at, from, self.policy.tolerance_bytes)) {
-                Ok(to) => layout.apply(at, (from, to), reason),
+                Ok(to) => layout.apply(at, Transfer { from, to }, reason),
                 Err(obstacle) => stuck.entry((from, obstacle)).or_default().push(partition),
             }
         }
@@ -183,7 +183,8 @@ impl Situation {
         moves.sort_by_cached_key(|it| {
             (self.urgency(items[it.at].topic, origins[it.at].1, it.reason), items[it.at].weight)
         });
-        plan.obstacles.extend(stuck.into_iter().map(|(why, partitions)| self.describe(why, &partitions)));
+        plan.obstacles
+            .extend(stuck.into_iter().map(|((node, obstacle), partitions)| self.describe(node, obstacle, &partitions)));
     }
 
     /// A reassignment may well finish without a target that is down: while it still copies to a running broker, or if it only
@@ -213,7 +214,7 @@ impl Situation {
         state.leader.map(drop).ok_or(Obstacle::Leaderless)
     }
 
-    fn describe(&self, (node, obstacle): (NodeId, Obstacle), partitions: &[TopicPartition]) -> String {
+    fn describe(&self, node: NodeId, obstacle: Obstacle, partitions: &[TopicPartition]) -> String {
         let names = titles(&self.image, partitions, NAMED_MAX);
         let why = match obstacle {
             Obstacle::Maintenance => {
@@ -259,7 +260,7 @@ impl Situation {
                     let Some((bytes, at)) = nearest(&left, excess - shed).next() else { break };
                     left.remove(&(bytes, at));
                     if let Some(to) = lightest(layout, at, *from, |_| true) {
-                        layout.apply(at, (*from, to), Reason::FullDisk);
+                        layout.apply(at, Transfer { from: *from, to }, Reason::FullDisk);
                         shed += bytes;
                     }
                 }
@@ -306,7 +307,7 @@ pub(super) fn replacement(
     let (racks, replica_bytes) = (layout.other_racks(at, from), replica_bytes(tolerance_bytes));
     let best = others.filter(|(_, it)| item.weight[BYTES] <= it.healing_room).min_by_key(|(id, it)| {
         let shares_rack = layout.rack(**id).is_some_and(|rack| racks.contains(rack));
-        let lacks_leader_rack = !layout.has_leader_rack_after(at, (from, **id));
+        let lacks_leader_rack = !layout.has_leader_rack_after(at, Transfer { from, to: **id });
         // Empty replicas count a little, so that they are spread too.
         (shares_rack, item.weight[BYTES] > it.room, lacks_leader_rack, it.weight[BYTES] + it.count * replica_bytes)
     });
@@ -376,26 +377,26 @@ fn spread_racks(layout: &mut Layout<'_>, reason: Reason) {
         let is_wanted = if reason == Reason::RackHealing { layout.has_lost_rack(at) } else { !item.is_pinned };
         if item.is_in_sync
             && layout.moves.len() < PLANNED_MAX
-            && let Some(pair) = leader_rack_move(layout, at).or_else(|| is_wanted.then(|| rack_move(layout, at))?)
+            && let Some(transfer) = leader_rack_move(layout, at).or_else(|| is_wanted.then(|| rack_move(layout, at))?)
         {
-            layout.apply(at, pair, reason);
+            layout.apply(at, transfer, reason);
         }
     }
 }
 
 /// Into the leader rack, if it has no replica: from a rack that has several, or else from the fullest broker.
-fn leader_rack_move(layout: &Layout<'_>, at: usize) -> Option<(NodeId, NodeId)> {
+fn leader_rack_move(layout: &Layout<'_>, at: usize) -> Option<Transfer> {
     let item = &layout.items[at];
     if item.leader_rack.is_none() || item.is_pinned || layout.has_leader_rack(at) {
         return None;
     }
     let count = |node: &NodeId| layout.members.get(node).map_or(i128::MAX, |member| member.count);
     let from = item.replicas.iter().copied().max_by_key(|node| (layout.other_racks(at, *node).len(), count(node)))?;
-    Some((from, lightest(layout, at, from, |to| layout.is_in_leader_rack(at, to))?))
+    Some(Transfer { from, to: lightest(layout, at, from, |to| layout.is_in_leader_rack(at, to))? })
 }
 
 /// From the fullest broker whose replica shares its rack with another, into a rack that has none.
-fn rack_move(layout: &Layout<'_>, at: usize) -> Option<(NodeId, NodeId)> {
+fn rack_move(layout: &Layout<'_>, at: usize) -> Option<Transfer> {
     let replicas = &layout.items[at].replicas;
     let shares_rack = |node: &NodeId| {
         layout.rack(*node).is_some_and(|rack| replicas.iter().filter(|it| layout.rack(**it) == Some(rack)).count() > 1)
@@ -403,12 +404,13 @@ fn rack_move(layout: &Layout<'_>, at: usize) -> Option<(NodeId, NodeId)> {
     let count = |node: &NodeId| layout.members.get(node).map_or(i128::MAX, |member| member.count);
     let from = replicas.iter().copied().filter(shares_rack).max_by_key(count)?;
     let racks = layout.other_racks(at, from);
-    Some((from, lightest(layout, at, from, |to| layout.rack(to).is_some_and(|it| !racks.contains(it)))?))
+    Some(Transfer { from, to: lightest(layout, at, from, |to| layout.rack(to).is_some_and(|it| !racks.contains(it)))? })
 }
 
 /// The least loaded of the wanted brokers that can take the replica.
 fn lightest(layout: &Layout<'_>, at: usize, from: NodeId, is_wanted: impl Fn(NodeId) -> bool) -> Option<NodeId> {
-    let fitting = layout.members.iter().filter(|(to, _)| is_wanted(**to) && layout.fits(at, (from, **to)));
+    let fitting =
+        layout.members.iter().filter(|(to, _)| is_wanted(**to) && layout.fits(at, Transfer { from, to: **to }));
     fitting.min_by_key(|(_, it)| (it.weight[BYTES], it.count)).map(|(to, _)| *to)
 }
 
@@ -455,7 +457,7 @@ impl Goal {
     }
 
     /// Whether a move for another purpose takes neither broker further from the mean than balancing leaves it.
-    pub fn tolerates(&self, layout: &Layout<'_>, at: usize, (from, to): (NodeId, NodeId)) -> bool {
+    pub fn tolerates(&self, layout: &Layout<'_>, at: usize, Transfer { from, to }: Transfer) -> bool {
         let (moved, limit) = (layout.items[at].weight[self.dimension], self.band[self.dimension] / 2);
         moved == 0 || self.deviation(layout, from) - moved >= -limit && self.deviation(layout, to) + moved <= limit
     }
@@ -466,10 +468,10 @@ impl Goal {
     }
 
     /// Whether in each dimension the move is tolerated, or leaves the two brokers no further apart.
-    pub fn keeps_balance(&self, layout: &Layout<'_>, at: usize, pair: (NodeId, NodeId)) -> bool {
+    pub fn keeps_balance(&self, layout: &Layout<'_>, at: usize, transfer: Transfer) -> bool {
         self.with_traffic().iter().all(|goal| {
-            let gap = goal.deviation(layout, pair.0) - goal.deviation(layout, pair.1);
-            layout.items[at].weight[goal.dimension] <= gap || goal.tolerates(layout, at, pair)
+            let gap = goal.deviation(layout, transfer.from) - goal.deviation(layout, transfer.to);
+            layout.items[at].weight[goal.dimension] <= gap || goal.tolerates(layout, at, transfer)
         })
     }
 
@@ -495,16 +497,16 @@ impl Goal {
             let mut left = by_weight(layout, layout.members[&from].items.iter().copied(), self.dimension);
             nodes.sort_by_key(|node| self.deviation(layout, *node));
             for to in &nodes {
-                while let Some(next) = self.choose(layout, &left, (from, *to)) {
+                while let Some(next) = self.choose(layout, &left, Transfer { from, to: *to }) {
                     left.remove(&next);
-                    layout.apply(next.1, (from, *to), self.reason);
+                    layout.apply(next.1, Transfer { from, to: *to }, self.reason);
                 }
             }
         }
     }
 
-    fn choose(&self, layout: &Layout<'_>, left: &Candidates, pair: (NodeId, NodeId)) -> Option<(i128, usize)> {
-        let (excess, lack) = (self.deviation(layout, pair.0), -self.deviation(layout, pair.1));
+    fn choose(&self, layout: &Layout<'_>, left: &Candidates, transfer: Transfer) -> Option<(i128, usize)> {
+        let (excess, lack) = (self.deviation(layout, transfer.from), -self.deviation(layout, transfer.to));
         if excess.min(lack) <= 0
             || excess.max(lack) <= self.band[self.dimension] / 2
             || layout.moves.len() >= PLANNED_MAX
@@ -512,11 +514,11 @@ impl Goal {
             return None;
         }
         nearest(left, excess.min(lack))
-            .find(|(_, at)| self.improves(layout, *at, pair) && layout.may_balance(*at, pair))
+            .find(|(_, at)| self.improves(layout, *at, transfer) && layout.may_balance(*at, transfer))
     }
 
     /// Whether the move lowers the sum of the squared deviations in both dimensions, each measured in its band.
-    pub fn improves(&self, layout: &Layout<'_>, at: usize, (from, to): (NodeId, NodeId)) -> bool {
+    pub fn improves(&self, layout: &Layout<'_>, at: usize, Transfer { from, to }: Transfer) -> bool {
         let gain = |it: usize| {
             let (moved, band) = (layout.items[at].weight[it] as f64, self.band[it] as f64);
             let gap = (layout.members[&from].weight[it] - layout.members[&to].weight[it]) as f64;

@@ -3,7 +3,7 @@
 //! Unlike the controller's plans, these are complete, ignore `vltava.balancing.enable`, and also even out the brokers' total replica counts.
 
 use super::Load;
-use super::layout::{HEALING_PERCENT_MAX, Item, Layout, Member, Step};
+use super::layout::{HEALING_PERCENT_MAX, Item, Layout, Member, Step, Transfer};
 use super::planner::{Goal, balance, replacement, replica_bytes};
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -53,7 +53,7 @@ impl Assignment {
         own.sort_by_key(|at| Reverse(self.partitions[*at].bytes));
         let step = |partition| {
             let to = replacement(&layout, partition, leaving, TOLERANCE_BYTES).ok()?;
-            layout.begin(partition, (leaving, to));
+            layout.begin(partition, Transfer { from: leaving, to });
             Some(Replacement { partition, from: leaving, to, reason: "drain" })
         };
         own.into_iter().filter_map(step).collect()
@@ -68,7 +68,7 @@ impl Assignment {
             let before = steps.len();
             balance(&mut layout, TOLERANCE_BYTES);
             for Step { at, from, to, reason } in std::mem::take(&mut layout.moves) {
-                layout.complete(at, (from, to));
+                layout.complete(at, Transfer { from, to });
                 steps.push(Replacement { partition: at, from, to, reason: reason.name() });
             }
             if steps.len() == before {
@@ -121,10 +121,14 @@ impl Assignment {
             item.replicas.iter().for_each(|node| *of_topics.entry((topic, *node)).or_default() += 1);
         }
         loop {
-            let choose = |pair| Some((self.choose(layout, &goal, &of_topics, pair)?, pair));
-            let Some((partition, (from, to))) = uneven_pairs(layout).into_iter().find_map(choose) else { return };
-            layout.begin(partition, (from, to));
-            layout.complete(partition, (from, to));
+            let choose = |transfer| Some((self.choose(layout, &goal, &of_topics, transfer)?, transfer));
+            let Some((partition, transfer @ Transfer { from, to })) =
+                uneven_transfers(layout).into_iter().find_map(choose)
+            else {
+                return;
+            };
+            layout.begin(partition, transfer);
+            layout.complete(partition, transfer);
             for (node, change) in [(from, -1), (to, 1)] {
                 *of_topics.entry((&self.partitions[partition].topic, node)).or_default() += change;
             }
@@ -133,19 +137,13 @@ impl Assignment {
     }
 
     /// The source must have more replicas of the topic than the target. Prefers the most uneven topic, then a small partition.
-    fn choose(
-        &self,
-        layout: &Layout<'_>,
-        goal: &Goal,
-        counts: &TopicCounts<'_>,
-        pair: (NodeId, NodeId),
-    ) -> Option<usize> {
-        let own = layout.members[&pair.0].items.iter().copied();
+    fn choose(&self, layout: &Layout<'_>, goal: &Goal, counts: &TopicCounts<'_>, transfer: Transfer) -> Option<usize> {
+        let own = layout.members[&transfer.from].items.iter().copied();
         let surplus = |at: &usize| {
             let count = |node| counts.get(&(&self.partitions[*at].topic, node)).copied().unwrap_or(0);
-            count(pair.0) - count(pair.1)
+            count(transfer.from) - count(transfer.to)
         };
-        own.filter(|at| goal.tolerates(layout, *at, pair) && layout.may_balance(*at, pair) && surplus(at) > 0)
+        own.filter(|at| goal.tolerates(layout, *at, transfer) && layout.may_balance(*at, transfer) && surplus(at) > 0)
             .min_by_key(|at| (Reverse(surplus(at)), self.partitions[*at].bytes, *at))
     }
 }
@@ -154,11 +152,15 @@ impl Assignment {
 type TopicCounts<'a> = BTreeMap<(&'a Text, NodeId), i64>;
 
 /// Sources with targets that have at least two replicas fewer, from the fullest source and the emptiest target on.
-fn uneven_pairs(layout: &Layout<'_>) -> Vec<(NodeId, NodeId)> {
+fn uneven_transfers(layout: &Layout<'_>) -> Vec<Transfer> {
     let mut order: Vec<(i128, NodeId)> = layout.members.iter().map(|(id, it)| (it.count, *id)).collect();
     order.sort_by_key(|(count, id)| (Reverse(*count), *id));
     let targets = |&(most, from): &(i128, NodeId)| {
-        order.iter().rev().take_while(move |(least, _)| least + 2 <= most).map(move |(_, to)| (from, *to))
+        order
+            .iter()
+            .rev()
+            .take_while(move |(least, _)| least + 2 <= most)
+            .map(move |(_, to)| Transfer { from, to: *to })
     };
     order.iter().flat_map(targets).collect()
 }

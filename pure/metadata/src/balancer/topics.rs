@@ -1,7 +1,7 @@
 //! Spreads the replicas of each topic over the brokers, so that a topic which gets busy can use all of them.
 
 use super::Reason;
-use super::layout::Layout;
+use super::layout::{Layout, Transfer};
 use super::planner::{Goal, PLANNED_MAX};
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -35,34 +35,34 @@ pub(super) fn spread(layout: &mut Layout<'_>, tolerance_bytes: u64) {
 fn spread_topic(layout: &mut Layout<'_>, mut shares: Shares, goal: &Goal, imbalance: Option<Reason>) {
     let mut exhausted = BTreeSet::new();
     while layout.moves.len() < PLANNED_MAX
-        && let Some(pair) = most_uneven(layout, &shares, &exhausted)
+        && let Some(transfer) = most_uneven(layout, &shares, &exhausted)
     {
         let reason = |at: usize| match imbalance {
-            Some(reason) if layout.items[at].weight != [0; 2] => goal.improves(layout, at, pair).then_some(reason),
-            _ => goal.keeps_balance(layout, at, pair).then_some(Reason::ReplicaCount),
+            Some(reason) if layout.items[at].weight != [0; 2] => goal.improves(layout, at, transfer).then_some(reason),
+            _ => goal.keeps_balance(layout, at, transfer).then_some(Reason::ReplicaCount),
         };
-        let own = &mut shares.get_mut(&pair.0).expect("it has a share").1;
-        let mut allowed = own.iter().enumerate().rev().filter(|(_, at)| layout.may_balance(**at, pair));
+        let own = &mut shares.get_mut(&transfer.from).expect("it has a share").1;
+        let mut allowed = own.iter().enumerate().rev().filter(|(_, at)| layout.may_balance(**at, transfer));
         let Some((place, reason)) = allowed.find_map(|(place, at)| Some((place, reason(*at)?))) else {
-            exhausted.insert(pair);
+            exhausted.insert(transfer);
             continue;
         };
-        layout.apply(own.remove(place), pair, reason);
-        shares.entry(pair.0).and_modify(|(count, _)| *count -= 1);
-        shares.entry(pair.1).and_modify(|(count, _)| *count += 1);
+        layout.apply(own.remove(place), transfer, reason);
+        shares.entry(transfer.from).and_modify(|(count, _)| *count -= 1);
+        shares.entry(transfer.to).and_modify(|(count, _)| *count += 1);
     }
 }
 
 /// The fullest source and the emptiest target with at least two replicas fewer. Ties go by the brokers' totals.
-fn most_uneven(
-    layout: &Layout<'_>,
-    shares: &Shares,
-    exhausted: &BTreeSet<(NodeId, NodeId)>,
-) -> Option<(NodeId, NodeId)> {
+fn most_uneven(layout: &Layout<'_>, shares: &Shares, exhausted: &BTreeSet<Transfer>) -> Option<Transfer> {
     let mut order: Vec<(usize, NodeId)> = shares.iter().map(|(node, (count, _))| (*count, *node)).collect();
     order.sort_by_key(|(count, node)| (Reverse((*count, layout.members[node].count)), *node));
     let targets = |&(most, from): &(usize, NodeId)| {
-        order.iter().rev().take_while(move |(least, _)| least + 2 <= most).map(move |(_, to)| (from, *to))
+        order
+            .iter()
+            .rev()
+            .take_while(move |(least, _)| least + 2 <= most)
+            .map(move |(_, to)| Transfer { from, to: *to })
     };
-    order.iter().flat_map(targets).find(|pair| !exhausted.contains(pair))
+    order.iter().flat_map(targets).find(|transfer| !exhausted.contains(transfer))
 }

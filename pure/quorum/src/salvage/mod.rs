@@ -54,7 +54,7 @@ impl Salvage {
         let synced = Checkpoint::load(disk).synced.max(newest.map_or(Offset::ZERO, |id| id.end_offset));
         let is_damage = |offset| offset < synced || config.trust != Trust::PowerLost;
         let mut findings = Vec::new();
-        let replay = longest_replay(disk, (&snapshots, &epochs), config.listener, &mut findings)?;
+        let replay = longest_replay(disk, &snapshots, &epochs, config.listener, &mut findings)?;
         let Replay { mut stored, detached_end, .. } = replay;
         let end = stored.end.end_offset;
         let lost = Some(end..synced.max(detached_end)).filter(|lost| !lost.is_empty() && is_damage(end));
@@ -125,7 +125,8 @@ impl Salvage {
 /// snapshot is used only if the log lacks its records.
 fn longest_replay<'a>(
     disk: &DynDisk,
-    (snapshots, epochs): (&[SnapshotId], &'a [(LeaderEpoch, Offset)]),
+    snapshots: &[SnapshotId],
+    epochs: &'a [(LeaderEpoch, Offset)],
     listener: Option<&'a Text>,
     findings: &mut Vec<String>,
 ) -> Result<Replay<'a>, String> {

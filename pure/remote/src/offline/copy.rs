@@ -32,19 +32,21 @@ pub struct Copied {
 
 /// As `CopySource::copy`, for a source that does not change.
 pub fn copy(
-    (objects, pieces): (Objects<'_>, &[Piece]),
+    objects: Objects<'_>,
+    pieces: &[Piece],
     start: Offset,
-    target: (Objects<'_>, &Text),
+    target: Objects<'_>,
+    topic: &Text,
     now: Timestamp,
 ) -> Result<(Uploaded, Vec<Damage>)> {
     let source =
         CopySource { objects, pieces, is_compacted: false, arrivals: &Arrivals::default(), reload: &|| Ok(None) };
-    source.copy(start, target, now).map(|it| (it.uploaded, it.damage))
+    source.copy(start, target, topic, now).map(|it| (it.uploaded, it.damage))
 }
 
 impl CopySource<'_> {
     /// Copies the records from `start` on. All batches get leader epoch 0.
-    pub fn copy(&self, start: Offset, (target, topic): (Objects<'_>, &Text), now: Timestamp) -> Result<Copied> {
+    pub fn copy(&self, start: Offset, target: Objects<'_>, topic: &Text, now: Timestamp) -> Result<Copied> {
         let term = Term { leader_epoch: LeaderEpoch(0), generation: 0, metadata_offset: STAGED };
         target.bucket.put(&target.keys.claim(term), bytes::Bytes::new())?;
         let rewriter = Rewriter {

@@ -29,7 +29,8 @@ pub(crate) struct Cut {
 /// offset of each transaction that is open there. Fails if an object that it needs is damaged.
 pub(crate) fn cut(
     objects: Objects<'_>,
-    (manifest, rewind): (&Manifest, Rewind),
+    manifest: &Manifest,
+    rewind: Rewind,
     open: &[(ProducerId, Offset)],
     id: ObjectId,
     now: Timestamp,
@@ -106,7 +107,7 @@ mod tests {
             producers = index.producers;
         }
         let rewind = Rewind { epoch: LeaderEpoch(1), end: Offset(3), cut: Offset(5) };
-        let kept = cut(objects, (&manifest, rewind), &[], id, Timestamp(2)).unwrap().manifest;
+        let kept = cut(objects, &manifest, rewind, &[], id, Timestamp(2)).unwrap().manifest;
         assert_eq!(Vec::from_iter(kept.extents.iter().map(|it| it.end.0)), [1, 4, 5]);
         let aborted = objects.index(&kept.extents[1]).unwrap().unwrap().aborted;
         assert_eq!(Vec::from_iter(aborted.iter().map(|it| (it.producer_id.0, it.first_offset.0))), [(7, 0), (8, 3)]);

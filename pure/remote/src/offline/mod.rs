@@ -72,7 +72,8 @@ pub fn claim(bucket: &dyn Bucket, keys: &PartitionKeys, term: Term) -> Result<Vi
 pub fn append(
     bucket: &dyn Bucket,
     keys: &PartitionKeys,
-    (term, manifest): (Term, &Manifest),
+    term: Term,
+    manifest: &Manifest,
     batch: Bytes,
     now: Now,
 ) -> Result<()> {

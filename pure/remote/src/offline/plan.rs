@@ -119,7 +119,7 @@ impl Plan {
         }
         if let Some(id) = source.filter(|_| reason.is_none())
             && let Err(outranked) =
-                or_damage(listing.check_history((bucket, keys), (id, &manifest), target.restored_offset))?
+                or_damage(listing.check_history(bucket, keys, id, &manifest, target.restored_offset))?
         {
             // A reconstruction would mix the two histories.
             let mut plan = Plan { source, ..Plan::of(objects, manifest)? };
@@ -141,7 +141,7 @@ impl Plan {
             reason = had_records.then(|| later + "; that of this point is lost, or confirming that restore gave it up");
         }
         let lacks = |it: &Uploaded| {
-            manifest.next_offset() < it.end && source.is_none_or(|id| !may_succeed((id, &manifest), it.manifest))
+            manifest.next_offset() < it.end && source.is_none_or(|id| !may_succeed(id, &manifest, it.manifest))
         };
         reason = reason.or(target.expected.filter(lacks).map(|it| {
             let (directory, key) = (bucket.describe(&keys.manifests()), bucket.describe(&keys.manifest(it.manifest)));
@@ -386,7 +386,7 @@ impl Plan {
 }
 
 /// Whether a manifest can be `earlier` or build on it. A higher id does not prove that if a copy was given up or put back.
-fn may_succeed((id, manifest): (ManifestId, &Manifest), earlier: ManifestId) -> bool {
+fn may_succeed(id: ManifestId, manifest: &Manifest, earlier: ManifestId) -> bool {
     let offset = earlier.term.metadata_offset;
     let is_older = id.term.metadata_offset < offset && offset != super::STAGED;
     earlier <= id && manifest.origin <= Some(earlier) && !is_older

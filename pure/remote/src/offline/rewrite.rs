@@ -50,7 +50,7 @@ impl Rewriter<'_> {
         let known_below = if opened.index.is_some() { offsets.end } else { offsets.start };
         let bridge = |builder: &mut Builder<'_>, end| {
             let aborted = aborted(builder);
-            self.bridge(builder, end, (&aborted, known_below), time)
+            self.bridge(builder, end, &aborted, known_below, time)
         };
         bridge(&mut builder, opened.segment.base)?;
         opened.items(self.source, offsets.end, &mut |item| match item {
@@ -107,7 +107,8 @@ impl Rewriter<'_> {
         &self,
         builder: &mut Builder<'_>,
         end: Offset,
-        (aborted, known_below): (&[AbortedRange], Offset),
+        aborted: &[AbortedRange],
+        known_below: Offset,
         time: Timestamp,
     ) -> Result<()> {
         let end_transaction = |(producer_id, first, producer): (_, Offset, &log::Producer)| {

@@ -78,7 +78,7 @@ impl Writer {
     /// Commits a manifest that shares nothing with the current one.
     pub(super) fn replace(&mut self, context: &mut Context<'_>, log: &Log, manifest: Manifest, leader: Leader) {
         let removed = self.previous.manifest.extents.clone();
-        self.commit_without(context, log, (manifest, removed), Some(leader)).needs_sweep = true;
+        self.commit_without(context, log, manifest, removed, Some(leader)).needs_sweep = true;
     }
 
     pub(super) fn begin_commit(
@@ -88,7 +88,7 @@ impl Writer {
         manifest: Manifest,
         leader: Option<Leader>,
     ) -> &mut Commit {
-        self.commit_without(context, log, (manifest, Vec::new()), leader)
+        self.commit_without(context, log, manifest, Vec::new(), leader)
     }
 
     /// Retires `removed` and what the log start has passed. The log of a replica that does not lead yet says nothing about the manifest.
@@ -96,7 +96,8 @@ impl Writer {
         &mut self,
         context: &mut Context<'_>,
         log: &Log,
-        (mut manifest, mut removed): (Manifest, Vec<Extent>),
+        mut manifest: Manifest,
+        mut removed: Vec<Extent>,
         leader: Option<Leader>,
     ) -> &mut Commit {
         let directory = &log.identity().folder;
@@ -180,7 +181,7 @@ impl Writer {
             self.damaged.extend(manifest.extents.first());
         }
         let may_delete = context.tuning.may_delete();
-        let superseded = listing.older_than((id, &manifest), &context.keys, context.tuning.unconfirmed_offset());
+        let superseded = listing.older_than(id, &manifest, &context.keys, context.tuning.unconfirmed_offset());
         self.garbage.add(garbage.into_iter().filter(|_| may_delete).chain(superseded));
         self.garbage.add_pages(expired_pages.into_iter().filter(|_| may_delete));
         self.previous = View { id: Some(id), manifest, newest_term, is_claimed: true, is_disputed: false };

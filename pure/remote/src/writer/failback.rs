@@ -68,7 +68,7 @@ impl Writer {
         let (keys, stored, id, now) = (context.keys.clone(), stored.clone(), self.last_id, context.now.wall);
         (self.is_busy, self.last_id.number) = (true, id.number + IDS_PER_ATTEMPT);
         super::start(context, self.token, JobClass::Upload, move |bucket| {
-            let cut = offline::cut(Objects::serial(bucket, &keys), (&stored.manifest, rewind), &open, id, now);
+            let cut = offline::cut(Objects::serial(bucket, &keys), &stored.manifest, rewind, &open, id, now);
             Outcome::Cut(crate::audit::or_damage(cut).map(|cut| Box::new((stored.id, cut))))
         });
         context.set_job_memory(MEMORY_BYTES);

@@ -103,7 +103,7 @@ impl Garbage {
         let (keys, manifest, tuning) = (context.keys.clone(), manifest.clone(), context.tuning);
         let pages = self.expired_pages.clone();
         start(context, token, JobClass::Sweep, move |bucket| {
-            Outcome::Swept(sweep(Objects::serial(bucket, &keys), (id, &manifest), (last_id, &pages), &tuning))
+            Outcome::Swept(sweep(Objects::serial(bucket, &keys), id, &manifest, last_id, &pages, &tuning))
         });
     }
 
@@ -148,8 +148,10 @@ impl Garbage {
 /// Deletes up to `last_id`. Later leaders build on `manifest` or a later one of this term, so this is safe even after its leader was deposed.
 fn sweep(
     objects: Objects<'_>,
-    (id, manifest): (ManifestId, &Manifest),
-    (last_id, expired_pages): (ObjectId, &[Extent]),
+    id: ManifestId,
+    manifest: &Manifest,
+    last_id: ObjectId,
+    expired_pages: &[Extent],
     tuning: &Tuning,
 ) -> Result<Swept> {
     let (Objects { bucket, keys, .. }, retired) = (objects, manifest.retired_extents());
@@ -179,10 +181,8 @@ fn sweep(
         keys::parse(key).is_some_and(|(id, _)| may_delete && id <= last_id && !live.contains(&id) && !is_kept(id))
             && !damaged.iter().any(|keys| keys.contains(key))
     };
-    let superseded = listing
-        .older_than((id, manifest), keys, tuning.unconfirmed_offset())
-        .into_iter()
-        .filter(|_| is_manifest_intact);
+    let superseded =
+        listing.older_than(id, manifest, keys, tuning.unconfirmed_offset()).into_iter().filter(|_| is_manifest_intact);
     let garbage = Vec::from_iter(sizes.into_keys().filter(is_garbage).chain(superseded));
     let deletion = garbage.chunks(KEYS_MAX).try_for_each(|keys| bucket.delete(keys));
     let needs_commit = !is_manifest_intact || listing.wants_rebuild(manifest);

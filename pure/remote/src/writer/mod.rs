@@ -319,7 +319,7 @@ impl Writer {
                 self.schedule =
                     if is_successor { Schedule::after(context, &base, log.end_offset()) } else { Schedule::default() };
                 let removed = if base.extents.is_empty() { stored.manifest.extents.clone() } else { removed };
-                self.commit_without(context, log, (base, removed), leader);
+                self.commit_without(context, log, base, removed, leader);
                 self.garbage.request_sweep();
             }
             (Some(_), Some(term)) => (self.phase, self.last_id) = (Phase::Claim, ObjectId { term, number: 0 }),
@@ -389,7 +389,7 @@ impl Writer {
             | Outcome::Written(Err(error))
             | Outcome::Listed(Err(error)) => self.failed(context, error.message),
             Outcome::Scanned(number, scanned) => return self.scanned(context, number, scanned),
-            Outcome::Uploaded(number, part, result) => self.uploaded(context, (number, part), result),
+            Outcome::Uploaded(number, part, result) => self.uploaded(context, number, part, result),
             Outcome::Deleted(result) => self.garbage.deleted(context, result),
             Outcome::Swept(result) => {
                 let findings = self.garbage.swept(context, result, self.previous.id);

@@ -103,7 +103,8 @@ impl Writer {
         &mut self,
         context: &mut Context<'_>,
         log: &Log,
-        (segment, exported): (Extent, &Exported),
+        segment: Extent,
+        exported: &Exported,
         leader: Leader,
     ) {
         let splice = self.splice.as_mut().expect("the upload belongs to a splice");
@@ -128,7 +129,7 @@ impl Writer {
         }
         let needs_sweep = is_repair && self.damaged.is_empty() || old.iter().any(Extent::is_page);
         let removed = remainder.map(|it| [manifest.trim(it.base), vec![it]].concat()).unwrap_or_default();
-        let commit = self.commit_without(context, log, (manifest, removed), Some(leader));
+        let commit = self.commit_without(context, log, manifest, removed, Some(leader));
         let is_garbage = |it: &&Extent| remainder.is_none_or(|remainder| remainder.id != it.id);
         commit.garbage.extend(old.iter().filter(is_garbage).flat_map(|extent| context.keys.all(extent)));
         commit.needs_sweep |= needs_sweep;

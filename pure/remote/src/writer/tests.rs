@@ -278,8 +278,7 @@ fn small_uploads_are_undeleted_and_purged() {
     node.wait(0);
     let objects = Objects::serial(&*node.bucket, &keys);
     let pieces: Vec<Piece> = inspect(objects.bucket, Depth::Records).with_removed(objects).unwrap().pieces;
-    offline::copy((objects, &pieces), Offset::ZERO, (Objects::serial(&copy, &keys), &"t".into()), Timestamp(1))
-        .unwrap();
+    offline::copy(objects, &pieces, Offset::ZERO, Objects::serial(&copy, &keys), &"t".into(), Timestamp(1)).unwrap();
     assert_eq!(stored(&copy, &keys), [0, 1, 2]);
     offline::plan_purge(objects, 0).unwrap().unwrap().apply(objects.bucket).unwrap();
     assert_eq!((node.bucket.keys(".log").len(), stored(objects.bucket, &keys)), (1, vec![2]));

@@ -313,7 +313,7 @@ impl Writer {
         }
     }
 
-    pub(super) fn uploaded(&mut self, context: &mut Context<'_>, (number, part): (u64, u32), result: Result<()>) {
+    pub(super) fn uploaded(&mut self, context: &mut Context<'_>, number: u64, part: u32, result: Result<()>) {
         let upload = self.upload.as_mut().filter(|upload| upload.id.number == number);
         let Some(transfer) = upload.and_then(|upload| upload.transfer.as_mut()) else {
             return self.garbage.request_sweep();
@@ -356,7 +356,7 @@ impl Writer {
             self.upload.take().and_then(|upload| upload.transfer).expect("it was just used");
         context.shared.documents.insert(context.partition, segment.id, Document::Index(index));
         if self.splice.is_some() {
-            return self.continue_splice(context, log, (segment, &exported), leader);
+            return self.continue_splice(context, log, segment, &exported, leader);
         }
         let is_rebuild = self.rebuild.is_some();
         let mut manifest = self.rebuild.take().unwrap_or_else(|| current.clone());
@@ -413,7 +413,7 @@ impl Transfer {
             let trailer = self.trailer.clone().unwrap_or_default();
             let memory_bytes = bytes + trailer.len() as u64;
             start(context, token, JobClass::Upload, move |bucket| {
-                Outcome::Uploaded(number, part, put_part(bucket, &key, (&file, position), (&chunks, &trailer)))
+                Outcome::Uploaded(number, part, put_part(bucket, &key, &file, position, &chunks, &trailer))
             });
             context.set_job_memory(memory_bytes);
         }
@@ -431,8 +431,10 @@ fn size(chunks: &[ChunkSummary]) -> u64 {
 fn put_part(
     bucket: &dyn Bucket,
     key: &str,
-    (file, position): (&DynFile, u64),
-    (chunks, trailer): (&[ChunkSummary], &[u8]),
+    file: &DynFile,
+    position: u64,
+    chunks: &[ChunkSummary],
+    trailer: &[u8],
 ) -> Result<()> {
     let length: usize = chunks.iter().map(|chunk| chunk.bytes as usize).sum();
     let mut bytes = part_buffer(length + trailer.len());

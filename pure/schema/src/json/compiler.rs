@@ -159,8 +159,8 @@ impl<'a> Compiler<'a> {
         Ok(Assertions {
             types: types.unwrap_or_default(),
             values: self.values()?,
-            minimum: self.bound(["minimum", "exclusiveMinimum"], Ordering::Greater),
-            maximum: self.bound(["maximum", "exclusiveMaximum"], Ordering::Less),
+            minimum: self.bound("minimum", "exclusiveMinimum", Ordering::Greater),
+            maximum: self.bound("maximum", "exclusiveMaximum", Ordering::Less),
             multiple_of: self.number("multipleOf"),
             length: self.counts(["minLength", "maxLength"], 0),
             pattern: pattern.and_then(|compiled| self.tolerate(compiled)),
@@ -191,7 +191,7 @@ impl<'a> Compiler<'a> {
         self.get(keyword)?.as_number()
     }
 
-    fn bound(&self, [inclusive, exclusive]: [&str; 2], side: Ordering) -> Option<Bound> {
+    fn bound(&self, inclusive: &str, exclusive: &str, side: Ordering) -> Option<Bound> {
         let bound = |keyword, is_exclusive| Some(Bound { number: self.number(keyword)?, side, is_exclusive });
         let bounds = [bound(inclusive, self.get(exclusive) == Some(&Value::Bool(true))), bound(exclusive, true)];
         bounds.into_iter().flatten().reduce(Bound::tighter)

@@ -143,7 +143,7 @@ impl Apply {
                 // A reader that exits early must not end the command with success before it has changed anything.
                 terminal::output::write_through(plan.to_string().as_bytes())?;
             }
-            let result = self.execute((session, &cluster), &plan, (&manifest, &options)).await;
+            let result = self.execute(session, &cluster, &plan, &manifest, &options).await;
             let mut json = plan.json();
             json["applied"] = (result.is_ok() && !self.mode.dry_run).into();
             let verb = if self.mode.dry_run { "would apply" } else { "applied" };
@@ -154,9 +154,11 @@ impl Apply {
 
     async fn execute(
         &self,
-        (session, cluster): (&Session, &Cluster),
+        session: &Session,
+        cluster: &Cluster,
         plan: &Plan,
-        (manifest, options): (&Manifest, &Options),
+        manifest: &Manifest,
+        options: &Options,
     ) -> Result<(), CliError> {
         let with = |outcome: &'static str| move |error: CliError| error.map_message(|why| format!("{why}; {outcome}"));
         cluster.validate(plan).await.map_err(with("nothing was changed"))?;

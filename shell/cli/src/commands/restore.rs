@@ -189,7 +189,7 @@ impl Restore {
                 joined(&running, ", ")
             )));
         }
-        restore::apply(config, report.node, (&report.plan, &report.partitions), mode).map_err(CliError::failed)?;
+        restore::apply(config, report.node, &report.plan, &report.partitions, mode).map_err(CliError::failed)?;
         report.applied = Some(mode);
         Ok(())
     }

@@ -11,7 +11,8 @@ use vltava_client::{PartitionIndex, Text, TopicPartition};
 /// Visits the entries of `list` in the file that `option` names.
 pub fn each_entry(
     given: &Arguments,
-    (option, list): (&str, &str),
+    option: &str,
+    list: &str,
     mut visit: impl FnMut(&Value) -> Result<(), String>,
 ) -> Result<(), CliError> {
     let path = given.need(option)?;
@@ -37,7 +38,7 @@ pub fn partitions<T>(
     read: impl Fn(&Value) -> Result<T, String>,
 ) -> Result<BTreeMap<TopicPartition, T>, CliError> {
     let mut partitions = BTreeMap::new();
-    each_entry(given, (option, "partitions"), |entry| {
+    each_entry(given, option, "partitions", |entry| {
         let partition = (Text::from(field::<String>(entry, "topic")?), PartitionIndex(field(entry, "partition")?));
         let earlier = partitions.insert(partition.clone(), read(entry)?);
         earlier.map_or(Ok(()), |_| Err(format!("{} is listed twice", name(&partition))))

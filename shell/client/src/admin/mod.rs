@@ -100,7 +100,7 @@ impl Client {
         let (reply, receiver) = oneshot::channel();
         let left = options.bootstrap.iter().map(|(host, port)| address(host, *port)).collect();
         let bootstrap = Bootstrap { left, problems: Vec::new(), cause: Cause::Other, reply };
-        let client = Client::start_with((options, dialer), IoThread::for_admin()?, discovery, Some(bootstrap));
+        let client = Client::start_with(options, dialer, IoThread::for_admin()?, discovery, Some(bootstrap));
         let timeout = Duration::from_millis(client.options.connect_timeout_ms);
         let Some(result) = client.shared.within(timeout, receiver).await else {
             let silent = client.options.bootstrap.iter().map(|(host, port)| format!("{host}:{port}: no response"));
@@ -113,11 +113,12 @@ impl Client {
 
     /// Starts the driver, which connects lazily.
     pub(crate) fn start(options: Options, dialer: Dialer, thread: Arc<IoThread>) -> Client {
-        Client::start_with((options, dialer), thread, Discovery::Brokers, None)
+        Client::start_with(options, dialer, thread, Discovery::Brokers, None)
     }
 
     fn start_with(
-        (options, dialer): (Options, Dialer),
+        options: Options,
+        dialer: Dialer,
         thread: Arc<IoThread>,
         discovery: Discovery,
         bootstrap: Option<Bootstrap>,

@@ -28,7 +28,7 @@ impl Client {
     /// As `direct`, with the cause of a failure.
     pub async fn direct_with_cause(config: AdminConfig) -> Result<(Client, NodeVersions), ConnectError> {
         let (options, dialer) = config.ready()?;
-        let client = Client::start_with((options, dialer), IoThread::for_admin()?, Discovery::Direct, None);
+        let client = Client::start_with(options, dialer, IoThread::for_admin()?, Discovery::Direct, None);
         match client.call_once(client.deadline(), Target::Any, &DescribeNode).await {
             Ok(versions) => Ok((client, versions)),
             Err(Error::TimedOut { problem } | Error::Disconnected { problem }) => {

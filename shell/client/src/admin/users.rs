@@ -32,8 +32,9 @@ impl Client {
     ) -> Result<(), Error> {
         let mut salt = vec![0; SALT_BYTES];
         getrandom::fill(&mut salt).map_err(|error| Error::BadOption(format!("failed to generate a salt: {error}")))?;
-        let salting = (salt, iterations.unwrap_or(ITERATIONS));
-        self.call(Target::Controller, Admin::set_password(user.into(), scram(mechanism)?, password, salting)).await
+        let iterations = iterations.unwrap_or(ITERATIONS);
+        self.call(Target::Controller, Admin::set_password(user.into(), scram(mechanism)?, password, salt, iterations))
+            .await
     }
 
     /// Deletes a user's SCRAM credential. Established connections stay open.

@@ -48,8 +48,7 @@ pub async fn of_topic(call: &Call) -> Outcome {
 }
 
 async fn listed(call: &Call) -> Result<Vec<Listed>, ApiError> {
-    let mut groups =
-        lookup::from_each(call, ("groups", CONSUMER_OFFSETS), |node| call.client().groups_on(node)).await?;
+    let mut groups = lookup::from_each(call, "groups", CONSUMER_OFFSETS, |node| call.client().groups_on(node)).await?;
     groups.retain(|(_, group)| !operations::mirror::is_checkpoint_group(&group.id));
     Ok(groups)
 }

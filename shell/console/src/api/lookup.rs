@@ -134,7 +134,8 @@ pub async fn sizes(
 /// Collects a list from the coordinators of an internal topic, with a warning for each gap. Fails if all brokers do.
 pub async fn from_each<T, F: Future<Output = Result<Vec<T>, Error>>>(
     call: &Call,
-    (what, topic): (&str, &str),
+    what: &str,
+    topic: &str,
     request: impl Fn(NodeId) -> F,
 ) -> Result<Vec<(NodeId, T)>, ApiError> {
     let brokers = brokers(call).await?;

@@ -14,7 +14,7 @@ const PARTITIONS_SHOWN_MAX: usize = 20;
 
 pub async fn list(call: &Call) -> Outcome {
     let states = OPEN.map(Text::from_static);
-    let mut open = lookup::from_each(call, ("transactions", TRANSACTION_STATE), |node| {
+    let mut open = lookup::from_each(call, "transactions", TRANSACTION_STATE, |node| {
         call.client().transactions_on(node, states.to_vec())
     })
     .await?;

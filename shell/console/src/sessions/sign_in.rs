@@ -41,7 +41,8 @@ fn state(console: &Console, session: Option<&Session>) -> Value {
 
 pub async fn sign_in(
     console: &Rc<Console>,
-    (peer, location): (IpAddr, Location),
+    peer: IpAddr,
+    location: Location,
     headers: &HeaderMap,
     params: &Params,
 ) -> Result<Response, ApiError> {
@@ -65,7 +66,7 @@ pub async fn sign_in(
     console.sessions.insert(console, fingerprint(&[&cookie, &token]), &session)?;
     let mut body = state(console, Some(&session));
     body["token"] = token.into();
-    Ok(with_cookie(console, headers, &body, (&cookie, console.options.session_lifetime.as_secs())))
+    Ok(with_cookie(console, headers, &body, &cookie, console.options.session_lifetime.as_secs()))
 }
 
 async fn authenticate(console: &Console, user: Option<&str>, params: &Params) -> Result<Rc<Session>, ApiError> {
@@ -121,10 +122,10 @@ pub fn sign_out(console: &Console, headers: &HeaderMap) -> Response {
     if let Some(session) = console.sessions.of(console, headers).ok().filter(|session| session.expires_at.is_some()) {
         session.end();
     }
-    with_cookie(console, headers, &state(console, None), ("", 0))
+    with_cookie(console, headers, &state(console, None), "", 0)
 }
 
-fn with_cookie(console: &Console, headers: &HeaderMap, body: &Value, (value, seconds): (&str, u64)) -> Response {
+fn with_cookie(console: &Console, headers: &HeaderMap, body: &Value, value: &str, seconds: u64) -> Response {
     let is_https = console.options.is_https
         || headers.get(header::ORIGIN).is_some_and(|origin| origin.as_bytes().starts_with(b"https:"));
     let secure = if is_https { "; Secure" } else { "" };

@@ -154,7 +154,7 @@ impl Test {
                 if steady.as_ref().is_some_and(|steady| steady.start == window.start) {
                     say("In steady state.")?;
                 }
-                say(format!("{} {}.", window.latencies.count, window.rates([1, 1])))?;
+                say(format!("{} {}.", window.latencies.count, window.rates(1, 1)))?;
                 window = Stats::since(now);
             }
         }
@@ -173,7 +173,7 @@ impl Stats {
         Stats { start, latencies: Latencies::default(), bytes: 0 }
     }
 
-    fn rates(&self, [rate_digits, digits]: [usize; 2]) -> String {
+    fn rates(&self, rate_digits: usize, digits: usize) -> String {
         let seconds = self.start.elapsed().as_secs_f64();
         let (rate, megabytes) =
             (self.latencies.count as f64 / seconds, self.bytes as f64 / f64::from(1 << 20) / seconds);
@@ -186,7 +186,7 @@ impl Stats {
 
     fn summary(&self, phase: &str) -> String {
         let [p50, p95, p99, p999] = [0.5, 0.95, 0.99, 0.999].map(|share| self.latencies.at(share));
-        let (count, rates) = (self.latencies.count, self.rates([6, 2]));
+        let (count, rates) = (self.latencies.count, self.rates(6, 2));
         // Kafka's exact text: scripts parse this output.
         format!("{count}{phase} {rates}, {p50:.0} ms 50th, {p95:.0} ms 95th, {p99:.0} ms 99th, {p999:.0} ms 99.9th.")
     }

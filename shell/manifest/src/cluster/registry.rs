@@ -154,7 +154,7 @@ async fn execute(registry: &RegistryClient, Change { name, action, .. }: &Change
     let scope = Some(name.as_str()).filter(|it| !it.is_empty());
     if let Action::Register { version: SchemaVersion { definition, pinned }, .. } = action {
         match pinned {
-            Some(pinned) => registry.import(name, definition, (pinned.id, pinned.version)).await?,
+            Some(pinned) => registry.import(name, definition, pinned.id, pinned.version).await?,
             None => drop(registry.register(name, definition, false).await?),
         }
     } else if let Action::SetCompatibility(level) = action {

@@ -14,7 +14,7 @@ pub(super) fn defaults(plan: &mut Plan, inputs: Inputs<'_>) {
     let Inputs { desired, actual, options } = inputs;
     // The controller sets that default itself, and refuses to remove it.
     let is_pruned = |name: &str| name != MIN_ISR && options.prunes(Section::Defaults, name);
-    for (name, after) in differences(ResourceKind::Broker, [&actual.defaults, &desired.defaults], is_pruned) {
+    for (name, after) in differences(ResourceKind::Broker, &actual.defaults, &desired.defaults, is_pruned) {
         let values = [actual.defaults.get(name).map(Text::as_str), after];
         let change = plan.add(Section::Defaults, name, Action::SetDefault(config_change(after)));
         change.detail(transition("value", values.map(|it| Some(settings::show(ResourceKind::Broker, name, it?)))));
@@ -145,7 +145,7 @@ fn resize(plan: &mut Plan, name: &str, topic: &Topic, state: &TopicState) {
 fn configure(plan: &mut Plan, inputs: Inputs<'_>, name: &str) {
     let (topic, state) = (&inputs.desired.topics[name], &inputs.actual.topics[name]);
     let is_pruned = inputs.options.prunes(Section::Config, name);
-    let changed = differences(ResourceKind::Topic, [&state.overrides, &topic.config], |_| is_pruned);
+    let changed = differences(ResourceKind::Topic, &state.overrides, &topic.config, |_| is_pruned);
     if changed.is_empty() {
         return;
     }
@@ -165,11 +165,12 @@ fn configure(plan: &mut Plan, inputs: Inputs<'_>, name: &str) {
 }
 
 /// The settings to change, each with its new value, or `None` to remove it.
-fn differences(
+fn differences<'a>(
     kind: ResourceKind,
-    [actual, desired]: [&Settings; 2],
+    actual: &'a Settings,
+    desired: &'a Settings,
     is_pruned: impl Fn(&str) -> bool,
-) -> Vec<(&Text, Option<&str>)> {
+) -> Vec<(&'a Text, Option<&'a str>)> {
     let set = desired
         .iter()
         .filter(|(key, value)| !actual.get(*key).is_some_and(|it| settings::is_same(kind, key, [it, value])));

@@ -56,8 +56,8 @@ impl Check {
         // A reversed link excludes the groups that only this cluster has.
         let exclusions = if self.spec.is_reverse { &default.excluded_groups } else { excluded_groups };
         let idle = [
-            idle_patterns("--groups", [groups, &default.groups], &ids),
-            idle_patterns("--exclude-groups", [exclusions, &default.excluded_groups], &ids),
+            idle_patterns("--groups", groups, &default.groups, &ids),
+            idle_patterns("--exclude-groups", exclusions, &default.excluded_groups, &ids),
         ];
         idle.into_iter().flatten().for_each(|message| self.report.warning("groups", None, message));
         listed.retain(|id, _| groups.matches(id) && !excluded_groups.matches(id));

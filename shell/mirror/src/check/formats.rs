@@ -28,7 +28,7 @@ impl Check {
                 unchecked += chunk.len();
                 continue;
             }
-            let fetches = chunk.iter().map(|(name, route, offset)| self.source.fetch((name, *route), *offset, 1));
+            let fetches = chunk.iter().map(|(name, route, offset)| self.source.fetch(name, *route, *offset, 1));
             for (((topic, _), ..), data) in chunk.iter().zip(join_all(fetches).await) {
                 match data.as_ref().map(|data| Batches::new(records_of(data)).next()) {
                     Ok(Some(Ok(_))) => {}

@@ -172,7 +172,7 @@ fn shortcoming(newest: &dyn Fn(i16) -> Option<i16>) -> Option<String> {
 }
 
 /// A warning for each pattern, except the default ones, that matches none of the source's names.
-fn idle_patterns(option: &str, [given, default]: [&Patterns; 2], names: &[&Text]) -> Vec<String> {
+fn idle_patterns(option: &str, given: &Patterns, default: &Patterns, names: &[&Text]) -> Vec<String> {
     let matches = |pattern: &str| Patterns::new([pattern]).is_ok_and(|it| names.iter().any(|name| it.matches(name)));
     let idle = given.iter().filter(|pattern| default.iter().all(|it| it != *pattern) && !matches(pattern));
     let hint = "it is a regular expression for whole names, such as orders-.* or one|two";

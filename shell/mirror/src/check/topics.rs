@@ -15,8 +15,8 @@ impl Check {
         self.topology = self.source.topology(None, false).await?;
         let (default, names) = (Spec::new(self.spec.source.clone()), Vec::from_iter(self.topology.topics.keys()));
         let idle = [
-            idle_patterns("--exclude-topics", [&self.spec.excluded_topics, &default.excluded_topics], &names),
-            idle_patterns("--allow-gaps", [&self.spec.gaps_allowed, &default.gaps_allowed], &names),
+            idle_patterns("--exclude-topics", &self.spec.excluded_topics, &default.excluded_topics, &names),
+            idle_patterns("--allow-gaps", &self.spec.gaps_allowed, &default.gaps_allowed, &names),
         ];
         idle.into_iter().flatten().for_each(|message| self.report.warning("topics", None, message));
         self.topology.topics.retain(|name, it| !it.is_internal && self.spec.selects_topic(name));

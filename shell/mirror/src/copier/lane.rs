@@ -302,7 +302,7 @@ impl Lane {
             if data.is_none() && throttle_ms > 0 {
                 continue;
             }
-            match self.receive(now, member, (data.as_ref(), is_empty)) {
+            match self.receive(now, member, data.as_ref(), is_empty) {
                 Ok(Some((append, last))) if !append.records.is_empty() => {
                     appends.push(append);
                     appending.push((member, last));
@@ -343,7 +343,8 @@ impl Lane {
         &self,
         now: Now,
         member: &Shared,
-        (data, is_empty): (Option<&PartitionData>, bool),
+        data: Option<&PartitionData>,
+        is_empty: bool,
     ) -> std::result::Result<Option<(Append, Option<record::Header>)>, Halt> {
         let mut partition = member.borrow_mut();
         if let Some(data) = data {

@@ -78,7 +78,7 @@ async fn describe(context: &Context, partitions: Vec<Shared>) {
         partitions.iter().zip(&all).zip(context.local.describe_logs(&all, false).await)
     {
         let described =
-            async { Ok((tail(&context.local, (name, *route), log.as_ref().map_err(Error::clone)?).await?, log?)) };
+            async { Ok((tail(&context.local, name, *route, log.as_ref().map_err(Error::clone)?).await?, log?)) };
         match described.await {
             Ok((tail, log)) => member.borrow_mut().described(log, tail),
             Err(error) => member.borrow_mut().halt(context.host.now().at, Halt::here(error)),
@@ -86,11 +86,11 @@ async fn describe(context: &Context, partitions: Vec<Shared>) {
     }
 }
 
-async fn tail(local: &Peer, partition: (&Name, Route), log: &LocalLog) -> Result<Tail> {
+async fn tail(local: &Peer, name: &Name, route: Route, log: &LocalLog) -> Result<Tail> {
     if log.offsets.start >= log.offsets.end {
         return Ok(Tail(None));
     }
-    let data = local.fetch(partition, Offset(log.offsets.end - 1), 1).await?;
+    let data = local.fetch(name, route, Offset(log.offsets.end - 1), 1).await?;
     let last = Batches::new(records_of(&data)).flatten().next();
     let last = last.filter(|(header, batch)| header.next_offset().0 == log.offsets.end && record::crc_matches(batch));
     let (header, batch) = last.ok_or("its last batch is not readable yet".to_owned())?;

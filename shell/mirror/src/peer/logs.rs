@@ -136,7 +136,7 @@ impl Peer {
     }
 
     /// Fetches uncommitted batches of one partition: at least one, if there is any.
-    pub async fn fetch(&self, (name, route): (&Name, Route), offset: Offset, max_bytes: i32) -> Result<PartitionData> {
+    pub async fn fetch(&self, name: &Name, route: Route, offset: Offset, max_bytes: i32) -> Result<PartitionData> {
         Ok(self.fetch_all(&[(name, route, offset)], max_bytes).await?.remove(0))
     }
 

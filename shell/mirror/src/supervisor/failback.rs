@@ -85,15 +85,17 @@ impl Supervisor {
                 "topic {name}: the source no longer has the topic or the link that copied it from here. Export its records, and \
                  delete it here to copy it again"
             ))?;
-            plans.push(self.plan_topic((name, entry.id), (copy, &topology), image.topic_overrides(name)).await?);
+            plans.push(self.plan_topic(name, entry.id, copy, &topology, image.topic_overrides(name)).await?);
         }
         Ok(plans)
     }
 
     async fn plan_topic(
         &self,
-        (topic, id): (&Text, TopicId),
-        (copy, topology): (&PromotedTopic, &Topology),
+        topic: &Text,
+        id: TopicId,
+        copy: &PromotedTopic,
+        topology: &Topology,
         configs: &Overrides,
     ) -> Result<DivergedTopic> {
         let (logs, failures) = self.describe(&BTreeSet::from([topic.clone()]), false).await;
@@ -110,16 +112,16 @@ impl Supervisor {
             let index = usize::try_from(name.1.0).unwrap_or(usize::MAX);
             let (copied, known) = (copy.ends.get(index).copied().unwrap_or(0), copy.partitions.get(index).copied());
             let epoch = known.and_then(|it| it.last_epoch).map(LeaderEpoch);
-            let cut = self.common_end((name, *route), topology, (start..copied.min(end), epoch)).await?;
+            let cut = self.common_end(name, *route, topology, start..copied.min(end), epoch).await?;
             // The source has aborted the transactions that were open when its copy ended, and they may be committed here.
             let first = if cut < end { known.map_or(cut, |it| it.stable.min(cut)).max(start) } else { end };
             is_split = is_split
                 || is_tiered(configs)
                     && (1..=cut).contains(&start)
                     && cut < end
-                    && first_batch(&self.local, (name, *route), start).await?.base_offset.0 < start;
+                    && first_batch(&self.local, name, *route, start).await?.base_offset.0 < start;
             if is_tiered(configs) && first < cut {
-                is_longer |= self.has_copied_more(name, [*route, topology.route(name)?], cut).await?;
+                is_longer |= self.has_copied_more(name, *route, topology.route(name)?, cut).await?;
             }
             partitions.push(DivergedPartition { partition: name.1.0, start, first, cut, end, copied });
         }
@@ -148,11 +150,11 @@ impl Supervisor {
     }
 
     /// After an election, the source may have more of the copy than it has recorded, and with it a commit marker.
-    async fn has_copied_more(&self, name: &Name, [here, source]: [Route; 2], cut: i64) -> Result<bool> {
-        match first_batch(&self.source, (name, source), cut).await {
+    async fn has_copied_more(&self, name: &Name, here: Route, source: Route, cut: i64) -> Result<bool> {
+        match first_batch(&self.source, name, source, cut).await {
             // The link aborts the transactions whose markers the source has deleted.
             Err(error) if error.code == types::ErrorCode::OFFSET_OUT_OF_RANGE => Ok(false),
-            copied => Ok(is_same_batch(&copied?, &first_batch(&self.local, (name, here), cut).await?)),
+            copied => Ok(is_same_batch(&copied?, &first_batch(&self.local, name, here, cut).await?)),
         }
     }
 
@@ -160,9 +162,11 @@ impl Supervisor {
     /// reused their offsets, but not within the leader epoch in which they were copied.
     async fn common_end(
         &self,
-        (name, route): (&Name, Route),
+        name: &Name,
+        route: Route,
         topology: &Topology,
-        (offsets, epoch): (std::ops::Range<i64>, Option<LeaderEpoch>),
+        offsets: std::ops::Range<i64>,
+        epoch: Option<LeaderEpoch>,
     ) -> Result<i64> {
         let mut next = offsets.start;
         if let Some(epoch) = epoch {
@@ -179,7 +183,7 @@ impl Supervisor {
         for _ in 0..SCANS_MAX {
             let from = next;
             if from < offsets.end {
-                next = self.pass_equal(name, [route, source], from).await?;
+                next = self.pass_equal(name, route, source, from).await?;
             }
             if next == from {
                 break;
@@ -189,12 +193,12 @@ impl Supervisor {
     }
 
     /// The end of the equal batches in one fetch from each side.
-    async fn pass_equal(&self, name: &Name, [here, source]: [Route; 2], from: i64) -> Result<i64> {
-        let source = match self.source.fetch((name, source), Offset(from), SCAN_BYTES).await {
+    async fn pass_equal(&self, name: &Name, here: Route, source: Route, from: i64) -> Result<i64> {
+        let source = match self.source.fetch(name, source, Offset(from), SCAN_BYTES).await {
             Err(error) if error.code == types::ErrorCode::OFFSET_OUT_OF_RANGE => return Ok(from),
             fetched => fetched?,
         };
-        let here = self.local.fetch((name, here), Offset(from), SCAN_BYTES).await?;
+        let here = self.local.fetch(name, here, Offset(from), SCAN_BYTES).await?;
         let [here, source] = [&here, &source].map(|data| {
             let batches = Batches::new(records_of(data)).map_while(std::result::Result::ok);
             batches.map(|(header, batch)| record::copied_header(&header, batch, LeaderEpoch::NONE))
@@ -282,8 +286,8 @@ impl Supervisor {
 }
 
 /// The header that a copy of the batch at `offset` has. An empty response proves nothing, because a download may be slow.
-async fn first_batch(peer: &Peer, (name, route): (&Name, Route), offset: i64) -> Result<Header> {
-    let data = peer.fetch((name, route), Offset(offset), 1).await?;
+async fn first_batch(peer: &Peer, name: &Name, route: Route, offset: i64) -> Result<Header> {
+    let data = peer.fetch(name, route, Offset(offset), 1).await?;
     let first = Batches::new(records_of(&data)).map_while(std::result::Result::ok).next();
     let (header, batch) =
         first.ok_or(format!("{} has returned no records at offset {offset}: try again", title(name)))?;

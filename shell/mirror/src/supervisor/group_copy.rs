@@ -47,7 +47,7 @@ impl Supervisor {
         let earlier = self.findings.borrow().groups.clone().unwrap_or_default();
         let steps = snapshot.groups.iter().map(|(id, (group, positions))| {
             let earlier = earlier.get(id).map(|(_, positions)| positions);
-            self.copy_group(group, (positions, earlier), (snapshot, &logs), mode).boxed_local()
+            self.copy_group(group, positions, earlier, snapshot, &logs, mode).boxed_local()
         });
         Ok(groups::each(steps).await?.into_iter().flatten().collect())
     }
@@ -55,8 +55,10 @@ impl Supervisor {
     async fn copy_group(
         &self,
         Group { id, is_share, .. }: &Group,
-        (source, earlier): (&Positions, Option<&Positions>),
-        (snapshot, logs): (&Snapshot, &BTreeMap<Name, Range<Offset>>),
+        source: &Positions,
+        earlier: Option<&Positions>,
+        snapshot: &Snapshot,
+        logs: &BTreeMap<Name, Range<Offset>>,
         mode: Mode,
     ) -> Result<Option<String>> {
         let group = self.local.find_group(id, *is_share).await?;

@@ -172,7 +172,7 @@ impl<'a> Verifier<'a> {
         let (deadline, mut attempts) = (self.host.now().at.plus_ms(self.patience_ms), 0);
         loop {
             let attempt = async {
-                let data = peer.fetch((name, route), offset, bytes).await?;
+                let data = peer.fetch(name, route, offset, bytes).await?;
                 let probe = Probe { name: name.clone(), route, offset, newest_known: None };
                 let is_served = !records_of(&data).is_empty()
                     || self.rules(&name.0).is_compacted && peer.cleaned_tails(&[probe]).await?.is_some();

@@ -52,7 +52,8 @@ async fn check_brokers(
 pub async fn check_change(
     session: &dyn AdminSession,
     link: &str,
-    [old, new]: [&Spec; 2],
+    old: &Spec,
+    new: &Spec,
 ) -> Result<Option<Report>, OperationError> {
     let Spec { bytes_per_second_max, connections, quiet_ms, .. } = new.clone();
     if *new == (Spec { bytes_per_second_max, connections, quiet_ms, ..old.clone() }) {

@@ -59,7 +59,7 @@ pub async fn promote(
     };
     let epoch = send(session, change(link, action)).await.map_err(failure(session, &format!("promoting `{link}`")))?;
     let progress = session.progress(None, Unit::Items);
-    let promoted = await_promoted(session, (link, epoch), topics, &*progress).await;
+    let promoted = await_promoted(session, link, epoch, topics, &*progress).await;
     progress.finish();
     let status = promoted?;
     await_applied(session, link, status.epoch).await;
@@ -73,7 +73,8 @@ pub async fn promote(
 
 async fn await_promoted(
     session: &dyn AdminSession,
-    (link, epoch): (&str, i64),
+    link: &str,
+    epoch: i64,
     topics: &[String],
     progress: &dyn Progress,
 ) -> Result<LinkStatus, OperationError> {

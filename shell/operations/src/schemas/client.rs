@@ -84,7 +84,7 @@ impl RegistryClient {
     }
 
     /// Registers a schema with a given id and version. The subject must be in the mode IMPORT.
-    pub async fn import(&self, subject: &str, definition: &Definition, (id, version): (i32, i32)) -> Result<(), Error> {
+    pub async fn import(&self, subject: &str, definition: &Definition, id: i32, version: i32) -> Result<(), Error> {
         let mut body = definition.body();
         (body["id"], body["version"]) = (id.into(), version.into());
         self.exchange(Method::POST, format!("/subjects/{}/versions", segment(subject)?), Some(body)).await.map(drop)

@@ -22,14 +22,15 @@ pub async fn discover(
     properties: &[(String, String)],
     timeout: Duration,
 ) -> Result<RegistryClient, OperationError> {
-    discover_or(bootstrap, async { Vec::new() }, (cluster_id, properties), timeout).await
+    discover_or(bootstrap, async { Vec::new() }, cluster_id, properties, timeout).await
 }
 
 /// As `discover`, and then tries the registries at the addresses `others`.
 pub async fn discover_or(
     bootstrap: &[(String, u16)],
     others: impl Future<Output = Vec<(String, u16)>>,
-    (cluster_id, properties): (&str, &[(String, String)]),
+    cluster_id: &str,
+    properties: &[(String, String)],
     timeout: Duration,
 ) -> Result<RegistryClient, OperationError> {
     let mut search =

@@ -91,11 +91,13 @@ enum Turn {
 impl Connection {
     /// `connections` is about how many the process has.
     pub fn new(
-        (id, peer): (ConnId, SocketAddr),
+        id: ConnId,
+        peer: SocketAddr,
         stream: TcpStream,
         established: Option<Established>,
         permit: Permit,
-        (memory, connections): (&Arc<NetworkMemory>, usize),
+        memory: &Arc<NetworkMemory>,
+        connections: usize,
     ) -> Rc<Connection> {
         let early = established.as_ref().map_or(&[][..], |established| &established.early);
         let account = Account::of_client(memory);

@@ -60,7 +60,7 @@ pub fn cluster_id(config: &Config, listeners: &[TcpListener]) -> Result<Text, St
         // Clients are disconnected too, so that they try another node.
         early_connections::serve(config, listeners, 0, move |connection| confirm(connection, Rc::clone(&shared)))?;
         tokio::select! {
-            id = agree(config, &confirmations, ids, (&issue, &last_errors)) => Ok(id),
+            id = agree(config, &confirmations, ids, &issue, &last_errors) => Ok(id),
             error = stop_signal() => Err(error),
         }
     };
@@ -96,7 +96,8 @@ async fn agree(
     config: &Config,
     confirmations: &Confirmations,
     mut ids: mpsc::Receiver<Text>,
-    (issue, last_errors): (&watch::Sender<HealthIssue>, &LastErrors),
+    issue: &watch::Sender<HealthIssue>,
+    last_errors: &LastErrors,
 ) -> Text {
     let is_first = config.voters.iter().map(|(id, _)| NodeId(*id)).min() == Some(config.settings.node_id());
     let (begun, mut report_after) = (Instant::now(), FIRST_REPORT);

@@ -74,7 +74,8 @@ pub fn running_brokers(restore: &Restore) -> Vec<Address> {
 pub fn apply(
     config: &Config,
     node: NodeId,
-    (restore, reports): (&Restore, &[PartitionReport]),
+    restore: &Restore,
+    reports: &[PartitionReport],
     mode: Mode,
 ) -> Result<(), String> {
     let disks = config

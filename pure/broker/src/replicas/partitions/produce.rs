@@ -34,7 +34,7 @@ impl Replicas {
         let producers = producer_count(replica);
         let application = acknowledge.map(|acknowledge| acknowledge.application).unwrap_or_default();
         let admitted = self.producer_memory.admit(context, (partition, application), replica, &records);
-        let append = |room| Ok((replica.append_inspected(now, (records, inspected), Origin::Client, acks)?, room));
+        let append = |room| Ok((replica.append_inspected(now, records, inspected, Origin::Client, acks)?, room));
         let (appended, room) = match admitted.and_then(append) {
             Ok(stored) => stored,
             Err(rejected) => {
@@ -148,15 +148,16 @@ impl Replicas {
             return Ready(skipped);
         }
         let end = EndTransaction { commit, coordinator_epoch: coordinator_epoch.0 };
-        let end = (end, decided_at.unwrap_or(context.now.wall));
-        let appended = match replica.end_transaction(context.now, (producer.id, producer.epoch), end, bumped_epoch) {
-            Ok(appended) => appended,
-            Err(rejected) => {
-                self.note_refused(context, partition, &rejected);
-                self.touch(partition);
-                return Ready(Outcome::refused(rejected.code, rejected.message));
-            }
-        };
+        let decided_at = decided_at.unwrap_or(context.now.wall);
+        let appended =
+            match replica.end_transaction(context.now, producer.id, producer.epoch, end, decided_at, bumped_epoch) {
+                Ok(appended) => appended,
+                Err(rejected) => {
+                    self.note_refused(context, partition, &rejected);
+                    self.touch(partition);
+                    return Ready(Outcome::refused(rejected.code, rejected.message));
+                }
+            };
         let committed = appended.end_offset <= replica.high_watermark();
         self.touch(partition);
         if context.image.topic(partition.topic).is_some_and(|topic| *topic.name == *CONSUMER_OFFSETS) {

@@ -32,7 +32,8 @@ impl Admin {
         user: Text,
         mechanism: SaslMechanism,
         password: &str,
-        (salt, iterations): (Vec<u8>, u32),
+        salt: Vec<u8>,
+        iterations: u32,
     ) -> impl AdminRequest<Answer = ()> + use<> {
         let salted = mechanism.digest().map(|digest| digest.salted(password, &salt, iterations));
         let new = ScramCredentialUpsertion {
@@ -90,7 +91,7 @@ mod tests {
 
     #[test]
     fn only_the_salted_password_is_sent() {
-        let upsertion = Admin::set_password("alice".into(), SaslMechanism::ScramSha256, "pencil", (vec![7; 16], 4096));
+        let upsertion = Admin::set_password("alice".into(), SaslMechanism::ScramSha256, "pencil", vec![7; 16], 4096);
         let Request::AlterUserScramCredentials(request) = upsertion.request() else { panic!("another request") };
         let new = &request.upsertions[0];
         assert_eq!((new.mechanism, new.iterations, new.salt.len(), new.salted_password.len()), (1, 4096, 16, 32));

@@ -132,7 +132,7 @@ impl Fetcher {
             }
             let wait_ms = self.options.fetch_wait_ms.min(if is_partial { EARLY_WAIT_MS } else { wait_ms_max });
             if context.cluster.load(now, node).is_some() {
-                self.fetch(now, context.cluster, (node, wait_ms), wanted);
+                self.fetch(now, context.cluster, node, wait_ms, wanted);
             } else {
                 wanted.keys().for_each(|partition| self.note_failure(now, partition, Err(Failure::NotSent)));
             }
@@ -182,7 +182,8 @@ impl Fetcher {
         &mut self,
         now: Instant,
         cluster: &mut Cluster,
-        (node, max_wait_ms): (NodeId, i32),
+        node: NodeId,
+        max_wait_ms: i32,
         wanted: BTreeMap<TopicPartition, FetchTarget>,
     ) {
         let in_flight = InFlightFetch { node, at: now, offsets: wanted.clone() };

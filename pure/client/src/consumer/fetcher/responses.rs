@@ -198,7 +198,7 @@ impl Fetcher {
                 let topic_partition = (name.clone(), PartitionIndex(partition.partition_index));
                 if let Some((topic_partition, target)) = pending.offsets.get_key_value(&topic_partition) {
                     self.remember_end(pending.node, topic_partition, partition);
-                    self.fetched_of(context, (topic_partition, target, pending), partition);
+                    self.fetched_of(context, topic_partition, target, pending, partition);
                 }
             }
         }
@@ -232,7 +232,9 @@ impl Fetcher {
     fn fetched_of(
         &mut self,
         context: &mut Context,
-        (partition, target, pending): (&TopicPartition, &FetchTarget, &InFlightFetch),
+        partition: &TopicPartition,
+        target: &FetchTarget,
+        pending: &InFlightFetch,
         data: &wire::fetch_response::PartitionData,
     ) {
         let reset = self.options.reset;

@@ -62,7 +62,8 @@ impl Acquisition {
     pub fn new(
         source: Source,
         partition: TopicPartition,
-        (batches, ranges): (Bytes, &[AcquiredRecords]),
+        batches: Bytes,
+        ranges: &[AcquiredRecords],
         check_crcs: bool,
     ) -> Acquisition {
         let mut ranges: Vec<&AcquiredRecords> = ranges.iter().collect();

@@ -133,7 +133,7 @@ impl ShareConsumer {
         request.batch_size = request.max_records;
         let versions = if self.options.acquire_mode == AcquireMode::RecordLimit { SINCE_V2 } else { ANY_VERSION };
         let delay_ms = u64::from(request.max_wait_ms.unsigned_abs());
-        let call = self.cluster.call_delayed(now, Target::Node(node), request, (versions, delay_ms));
+        let call = self.cluster.call_delayed(now, Target::Node(node), request, versions, delay_ms);
         session.in_flight = Some(InFlight { call, sent_at: now, is_long_poll: submissions.is_empty(), submissions });
     }
 

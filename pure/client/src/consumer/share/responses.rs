@@ -55,7 +55,7 @@ impl ShareConsumer {
             Ok(_) => Err(Failure::Disconnected),
             Err(failure) => Err(*failure),
         };
-        self.on_session_error(now, (node, epoch), request, error);
+        self.on_session_error(now, node, epoch, request, error);
     }
 
     fn unsupported(&self) -> ApiError {
@@ -71,7 +71,8 @@ impl ShareConsumer {
     fn on_session_error(
         &mut self,
         now: Instant,
-        (node, epoch): (NodeId, i32),
+        node: NodeId,
+        epoch: i32,
         request: InFlight,
         error: Result<ApiError, Failure>,
     ) {
@@ -145,8 +146,8 @@ impl ShareConsumer {
         }
         self.metrics.bytes_fetched += batches.len() as u64;
         self.rotation.empty_fetches = 0;
-        let fetched = (batches.clone(), &data.acquired_records[..]);
-        let mut acquisition = Acquisition::new(source, partition, fetched, self.options.check_crcs);
+        let mut acquisition =
+            Acquisition::new(source, partition, batches.clone(), &data.acquired_records, self.options.check_crcs);
         if let Some(duration_ms) = self.lock_duration_ms {
             acquisition.set_lock(now, duration_ms);
         }

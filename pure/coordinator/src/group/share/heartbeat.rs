@@ -99,7 +99,7 @@ impl Group {
             if self.assignment_epoch < epoch {
                 target.delayed_until = self.assignment_delay(step, &config, &target);
                 if target.delayed_until.is_none() {
-                    let partitions = self.assign(step, epoch, (&request.member, &subscription.topics), &assignable);
+                    let partitions = self.assign(step, epoch, &request.member, &subscription.topics, &assignable);
                     target = Target { epoch, partitions: Cow::Owned(partitions), delayed_until: None };
                 }
             }
@@ -108,7 +108,7 @@ impl Group {
             let is_assigned = target.delayed_until.is_none() && step.out.records.is_empty();
             is_settled = is_assigned && matches!(initialization, initialization::Plan::Nothing);
         }
-        let changed = self.reconcile(step, (&request.member, member), &subscription, &target, has_new_topics);
+        let changed = self.reconcile(step, &request.member, member, &subscription, &target, has_new_topics);
         let assignment = changed.as_ref().unwrap_or(&member.assignment);
         let progress = self.progress(step, &config, &target, &initialization, assignment.is_empty());
         // The previous epoch shows that a response was lost, and not every client sends a full request after that.
@@ -186,7 +186,8 @@ impl Group {
         &self,
         step: &mut Step,
         epoch: i32,
-        (sender, topics): (&Text, &BTreeSet<Text>),
+        sender: &Text,
+        topics: &BTreeSet<Text>,
         assignable: &BTreeMap<&Text, Vec<TopicPartition>>,
     ) -> Partitions {
         let subscriptions = self.members.iter().map(|(id, member)| (id, &member.subscription.topics));
@@ -213,7 +214,8 @@ impl Group {
     fn reconcile(
         &self,
         step: &mut Step,
-        (id, member): (&Text, &Member),
+        id: &Text,
+        member: &Member,
         subscription: &Subscription,
         target: &Target,
         has_new_topics: bool,
@@ -228,9 +230,9 @@ impl Group {
             target.partitions.iter().filter(|one| topics.contains(&one.topic)).copied().collect();
         let is_changed = partitions != member.assignment;
         if member.epoch != target.epoch {
-            step.out.records.push(self.current_record(id, (target.epoch, member.epoch), &partitions));
+            step.out.records.push(self.current_record(id, target.epoch, member.epoch, &partitions));
         } else if is_changed {
-            step.out.records.push(self.current_record(id, (member.epoch, member.previous_epoch), &partitions));
+            step.out.records.push(self.current_record(id, member.epoch, member.previous_epoch, &partitions));
         }
         is_changed.then_some(partitions)
     }

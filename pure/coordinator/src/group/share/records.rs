@@ -58,12 +58,7 @@ impl Group {
         modern(TargetEpochKey::KEY, &self.id, None, Some(encode!(VERSION, value, VERSION)))
     }
 
-    pub(super) fn current_record(
-        &self,
-        member: &Text,
-        (epoch, previous): (i32, i32),
-        partitions: &Partitions,
-    ) -> Record {
+    pub(super) fn current_record(&self, member: &Text, epoch: i32, previous: i32, partitions: &Partitions) -> Record {
         let topic = |(topic_id, partitions)| current::TopicPartitions { topic_id, partitions, ..Default::default() };
         let value = CurrentValue {
             member_epoch: epoch,

@@ -62,7 +62,7 @@ impl Group {
         let has_changed = self.store_member(step, &member) || self.lacks_target(stored_id);
         step.out.records.extend(new_topology.iter().map(|topology| records::topology(&self.id, &topology.value)));
         let topology = new_topology.as_ref().or(self.stored.topology.as_ref()).expect("it was resolved");
-        let group = self.update_epoch(step, &config, (topology, &resolved), has_changed);
+        let group = self.update_epoch(step, &config, topology, &resolved, has_changed);
         self.start_initial_delay(step, &config);
         step.start_timer(self.timer(Timer::Session(id.clone())), config.session_timeout_ms);
 
@@ -84,7 +84,7 @@ impl Group {
         statuses.extend(missing_tags(&config, &metadata));
 
         let assigned_at = if new_tasks.is_some() { step.now.wall } else { self.stored.target_metadata().computed_at };
-        let progress = progress(step.now.wall, &resolved.configured, delay, (current.state, assigned_at));
+        let progress = progress(step.now.wall, &resolved.configured, delay, current.state, assigned_at);
         let reply = HeartbeatReply {
             member_epoch: current.epoch,
             heartbeat_interval_ms: step.heartbeat_interval_ms(
@@ -179,7 +179,7 @@ impl Group {
             step.note(&self.id, format!("member {id} of process {} joined", metadata.process_id));
         }
         if id != stored_id {
-            self.replace_member(step, stored_id, (id, metadata));
+            self.replace_member(step, stored_id, id, metadata);
         } else if known != Some(metadata) {
             step.out.records.push(records::member(&self.id, id, metadata));
         }
@@ -196,7 +196,8 @@ impl Group {
         &self,
         step: &mut Step,
         config: &Config,
-        (topology, resolved): (&Topology, &Resolved),
+        topology: &Topology,
+        resolved: &Resolved,
         has_member_changed: bool,
     ) -> GroupMetadata {
         let last = self.stored.metadata();
@@ -315,7 +316,8 @@ fn progress(
     now: Timestamp,
     configured: &Configured,
     delay: Option<Delay>,
-    (state, assigned_at): (MemberState, Timestamp),
+    state: MemberState,
+    assigned_at: Timestamp,
 ) -> Progress {
     match (configured, delay) {
         // The client waits two intervals for missing source topics before it fails, so they must not be shortened.

@@ -72,7 +72,7 @@ impl Group {
     }
 
     /// Reconciliation then stores the successor's current assignment.
-    pub(super) fn replace_member(&self, step: &mut Step, away: &Text, (id, metadata): (&Text, &MemberMetadata)) {
+    pub(super) fn replace_member(&self, step: &mut Step, away: &Text, id: &Text, metadata: &MemberMetadata) {
         step.out.records.extend(records::member_tombstones(&self.id, away));
         step.out.records.push(records::member(&self.id, id, metadata));
         step.out.records.extend(self.stored.targets.get(away).map(|tasks| records::target(&self.id, id, tasks)));

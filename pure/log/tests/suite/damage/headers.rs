@@ -61,11 +61,12 @@ fn checkpoint() -> Checkpoint {
 
 /// `epoch` is the partition's.
 fn step(disk: &MemoryDisk, epoch: i32, action: Action) -> Survey {
-    step_with((&checkpoint(), Trust::Killed), disk, epoch, action)
+    step_with(&checkpoint(), Trust::Killed, disk, epoch, action)
 }
 
 pub(super) fn step_with(
-    (checkpoint, trust): (&Checkpoint, Trust),
+    checkpoint: &Checkpoint,
+    trust: Trust,
     disk: &MemoryDisk,
     epoch: i32,
     action: Action,
@@ -173,7 +174,7 @@ fn a_raised_base_offset_before_an_illegible_header_is_damage_in_a_sealed_segment
 fn a_raised_base_offset_is_damage_although_its_batch_ends_at_the_checkpointed_end_offset() {
     let surveyed = |epochs: &[i32], flips: &[Flip]| {
         let disk = disk_with(&flipped(epochs, flips));
-        step_with((&committed_checkpoint(&[0; 5], 5), Trust::Killed), &disk, 0, Action::Survey)
+        step_with(&committed_checkpoint(&[0; 5], 5), Trust::Killed, &disk, 0, Action::Survey)
     };
     let flips = [(0, BASE_OFFSET, 4), (1, MAGIC, 1)];
     assert_eq!(report(&surveyed(&[0; 7], &flips)), "end 7 in epoch 0, holes [0..2]");
@@ -290,7 +291,7 @@ fn a_leader_covers_a_last_committed_batch_with_a_raised_epoch_although_it_lacks_
         evidence: Evidence { committed_offset: Some(Offset(3)), ..checkpoint().evidence },
         ..checkpoint()
     };
-    let survey = step_with((&checkpoint, Trust::Killed), &disk_with(&flipped(&[0, 0, 1, 1], &[])), 3, Action::Survey);
+    let survey = step_with(&checkpoint, Trust::Killed, &disk_with(&flipped(&[0, 0, 1, 1], &[])), 3, Action::Survey);
     let wanted = survey.last_committed(Offset(3)).unwrap();
     let is_covered = |epochs: &[i32]| survey.is_covered(&wanted, &salvage(&written(epochs), &wanted));
     assert_eq!([is_covered(&[0, 0, 0, 2]), is_covered(&[0, 0, 2, 2])], [true, false]);
@@ -304,7 +305,7 @@ fn a_source_with_more_deleted_batches_fills_a_hole_at_the_head_of_a_segment() {
     all.get_mut(FIRST).unwrap().drain(..removed);
     let (disk, source) = (disk_with(&all), written(&[0; 8]));
     let checkpoint = Checkpoint { start_offset: Offset(4), ..checkpoint() };
-    let step = |action| step_with((&checkpoint, Trust::Killed), &disk, 0, action);
+    let step = |action| step_with(&checkpoint, Trust::Killed, &disk, 0, action);
     let survey = step(Action::Survey);
     let wanted = survey.hole_after(Offset::ZERO).unwrap();
     let patch = survey.accept(&wanted, &salvage(&source, &wanted)).expect("the source has the damaged batches");
@@ -415,7 +416,7 @@ fn an_unconfirmed_last_epoch_is_doubted_from_the_compaction_gap_before_it() {
         let last_value = batch_bytes(segment) + VALUE;
         segment[last_value] ^= 1;
         files.remove(EPOCH_CHECKPOINT).unwrap();
-        let survey = step_with((&checkpoint, Trust::Killed), &disk_with(&files), 1, Action::Survey);
+        let survey = step_with(&checkpoint, Trust::Killed, &disk_with(&files), 1, Action::Survey);
         assert_eq!(survey.epochs().last(), Some(&(LeaderEpoch(1), Offset(14))));
         assert_eq!(survey.stale_from(), Some(Offset(11)), "{flips:?}");
     }
@@ -444,7 +445,7 @@ fn a_patch_that_resizes_a_segment_does_not_pass_for_lost_batches_in_the_next_sur
     let failed = Checkpoint { evidence, ..own };
     // The last batch of the first segment, and an earlier one.
     let disk = disk_with(&flipped(&[0; 14], &[(2, VALUE, 1), (10, VALUE, 1)]));
-    let step = |action| step_with((&failed, Trust::Killed), &disk, 0, action);
+    let step = |action| step_with(&failed, Trust::Killed, &disk, 0, action);
     let survey = step(Action::Survey);
     let wanted = survey.hole_after(Offset(10)).unwrap();
     let intact = salvage(&source, &wanted);
@@ -586,7 +587,7 @@ fn an_epoch_checkpoint_that_the_summary_contradicts_does_not_vouch_for_a_source(
     let mut damaged = flipped(&epochs, &[(4, MAGIC, 1)]);
     damaged.insert(EPOCH_CHECKPOINT.to_owned(), "0\n2\n0 0\n1 5\n".into());
     let checkpoint = committed_checkpoint(&epochs, 6);
-    let survey = step_with((&checkpoint, Trust::Killed), &disk_with(&damaged), 1, Action::Survey);
+    let survey = step_with(&checkpoint, Trust::Killed, &disk_with(&damaged), 1, Action::Survey);
     let wanted = survey.hole_after(Offset::ZERO).unwrap();
     assert!(survey.accept(&wanted, &salvage(&source, &wanted)).is_none());
 }
@@ -686,7 +687,7 @@ fn the_summary_vouches_for_the_epochs_of_a_lost_segment_also_in_an_only_replica(
     for is_only_replica in [false, true] {
         let closed = Checkpoint::of(&writer.log, true);
         let checkpoint = Checkpoint { evidence: Evidence { is_only_replica, ..closed.evidence }, ..closed };
-        let survey = step_with((&checkpoint, Trust::Stopped), &disk_with(&files), 1, Action::Survey);
+        let survey = step_with(&checkpoint, Trust::Stopped, &disk_with(&files), 1, Action::Survey);
         let wanted = survey.hole_after(Offset::ZERO).unwrap();
         let salvaged = salvage(&source, &wanted);
         assert!(salvaged.anchor.is_none() && survey.accept(&wanted, &salvaged).is_some(), "{is_only_replica}");
@@ -729,7 +730,7 @@ fn a_repair_of_other_damage_does_not_hide_a_flipped_epoch_without_an_epoch_check
         let mut files = flipped(&epochs, flips);
         files.remove(EPOCH_CHECKPOINT).unwrap();
         let disk = disk_with(&files);
-        let step = |action| step_with((&stored, Trust::Killed), &disk, 1, action);
+        let step = |action| step_with(&stored, Trust::Killed, &disk, 1, action);
         let survey = step(Action::Survey);
         let wanted = survey.hole_after(Offset::ZERO).unwrap();
         let patch = survey.accept(&wanted, &salvage(&source, &wanted)).unwrap();
@@ -809,12 +810,11 @@ fn a_second_repair_does_not_take_retention_before_a_crash_for_damage() {
     let mut files = files(&writer.disk);
     files.retain(|path, _| !path.starts_with(FIRST.trim_end_matches("log")));
     let disk = disk_with(&files);
-    let step = |action| step_with((&outdated, Trust::Killed), &disk, 0, action);
+    let step = |action| step_with(&outdated, Trust::Killed, &disk, 0, action);
     let first = step(Action::Finish(step(Action::Survey), log::repair::Ending::Repaired));
     disk.rot("t-0/00000000000000000011.log", VALUE as u64, 1);
     let evidence = Evidence { summary: evidence.summary.map(Summary::interrupted), ..evidence };
-    let survey =
-        |list| step_with((&Checkpoint { evidence, list, ..outdated }, Trust::Killed), &disk, 0, Action::Survey);
+    let survey = |list| step_with(&Checkpoint { evidence, list, ..outdated }, Trust::Killed, &disk, 0, Action::Survey);
     let second = survey(first.repaired_list(outdated.list.clone()));
     assert_eq!((report(&second).as_str(), second.has_unlocated_damage()), ("end 14 in epoch 0, holes [11..12]", false));
     // In a list from the moment of a failure, the same change is a loss.
@@ -854,7 +854,7 @@ fn a_flipped_epoch_of_a_committed_batch_is_found_although_a_power_loss_has_outda
         for (version, disk) in with_older_epoch_checkpoints(&files, &epochs).enumerate() {
             let case = format!("offset {offset}, mask {mask}, version {version}");
             assert!(checkpoint.recover(&disk, config(), Trust::PowerLost).is_err(), "{case}");
-            let survey = step_with((&checkpoint, Trust::PowerLost), &disk, 7, Action::Survey);
+            let survey = step_with(&checkpoint, Trust::PowerLost, &disk, 7, Action::Survey);
             // Like any damage to unsynced records, it ends the log.
             assert_eq!(survey.end_offset(), Offset(offset.try_into().unwrap()), "{case}");
         }
@@ -879,7 +879,7 @@ fn two_uncommitted_batches_do_not_confirm_their_flipped_epoch_in_a_file_of_the_l
     let current = Checkpoint::of(&written(&[0; 4]).log, false);
     let evidence = Evidence { is_only_replica: false, committed_offset: Some(Offset(2)), ..current.evidence };
     let checkpoint = Checkpoint { evidence, ..current };
-    let survey = |files: &Files| report(&step_with((&checkpoint, Trust::Killed), &disk_with(files), 1, Action::Survey));
+    let survey = |files: &Files| report(&step_with(&checkpoint, Trust::Killed, &disk_with(files), 1, Action::Survey));
     let flips = [(0, VALUE, 1), (2, EPOCH, 1), (3, EPOCH, 1)];
     assert_eq!(survey(&flipped(&[0; 4], &flips)), "end 2 in epoch 0, holes [0..1]");
     // Another tail has replaced the listed one.
@@ -894,7 +894,7 @@ fn an_epoch_checkpoint_that_is_newer_than_the_list_prevails() {
     let histories: [&[i32]; 3] = [&[1, 1, 3, 6], &[1, 1, 3, 3, 6], &[1, 1, 6, 6, 7]];
     for epochs in histories {
         let (disk, end) = (disk_with(&flipped(epochs, &[])), Offset(epochs.len().try_into().unwrap()));
-        let survey = step_with((&checkpoint, Trust::PowerLost), &disk, 7, Action::Survey);
+        let survey = step_with(&checkpoint, Trust::PowerLost, &disk, 7, Action::Survey);
         assert_eq!(survey.end_offset(), end, "{epochs:?}");
         assert_eq!(checkpoint.recover(&disk, config(), Trust::PowerLost).unwrap().0.end_offset(), end, "{epochs:?}");
     }

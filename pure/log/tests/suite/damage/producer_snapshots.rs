@@ -116,7 +116,7 @@ fn damage(disk: &MemoryDisk, offset: Offset) {
 fn repaired(disk: &MemoryDisk, source: &Writer) -> Log {
     let checkpoint = Checkpoint::of(&source.log, false);
     let checkpoint = Checkpoint { evidence: Evidence { is_only_replica: false, ..checkpoint.evidence }, ..checkpoint };
-    let step = |action| step_with((&checkpoint, Trust::Killed), disk, source.epoch, action);
+    let step = |action| step_with(&checkpoint, Trust::Killed, disk, source.epoch, action);
     let mut survey = step(Action::Survey);
     if let Some(wanted) = survey.hole_after(Offset::ZERO) {
         let patch = survey.accept(&wanted, &salvage(source, &wanted)).unwrap();
@@ -157,7 +157,7 @@ fn a_repair_derives_a_lost_first_snapshot_before_it_removes_a_damaged_tail() {
     (first.0 + 3..writer.log.end_offset().0).for_each(|offset| damage(&disk, Offset(offset)));
     let checkpoint = Checkpoint::of(&writer.log, false);
     let checkpoint = Checkpoint { evidence: Evidence { is_only_replica: false, ..checkpoint.evidence }, ..checkpoint };
-    let step = |action| step_with((&checkpoint, Trust::Killed), &disk, writer.epoch, action);
+    let step = |action| step_with(&checkpoint, Trust::Killed, &disk, writer.epoch, action);
     assert_eq!(step(Action::Finish(step(Action::Survey), Repaired)).end_offset(), first.plus(3));
     let (log, _) = checkpoint
         .recovery(&disk, config(), Trust::Killed)

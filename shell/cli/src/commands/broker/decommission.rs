@@ -70,7 +70,7 @@ impl Decommission {
         let (replicas, ..) = snapshot.share(node);
         let bytes = if replicas > 0 { self.prepare(session, &snapshot, node).await? } else { 0 };
         let obstacle = match &quorum {
-            Some(quorum) => vote_obstacle(session, &snapshot, quorum, (node, &pending)).await,
+            Some(quorum) => vote_obstacle(session, &snapshot, quorum, node, &pending).await,
             None => None,
         };
         obstacle.iter().for_each(|obstacle| session.warn(obstacle));

@@ -89,7 +89,8 @@ impl Request {
         let overview = overview(session, plan).await?;
         let exists = |topic: &StoredTopic| overview.topics.iter().any(|it| it.id == topic.id);
         let (topic, partitions) = choose(found, &self.topic, &exists)?;
-        let (with_removed, source) = (self.with_removed || exists(topic), (topic, exists(topic)));
+        let source_exists = exists(topic);
+        let with_removed = self.with_removed || source_exists;
         let (name, id) = (
             self.name.as_deref().map_or(topic.name.clone(), Text::from),
             restore::new_topic_id().map_err(CliError::failed)?,
@@ -155,7 +156,7 @@ impl Request {
             let planned = |it: &StoredPartition| {
                 (if with_removed { it.first_offset } else { it.offsets.start }..it.offsets.end, it.damage.clone())
             };
-            return self.report(session, source, &name, &Vec::from_iter(partitions.iter().map(planned)));
+            return self.report(session, topic, source_exists, &name, &Vec::from_iter(partitions.iter().map(planned)));
         }
         let copy = || {
             let now = vltava_client::Timestamp(jiff::Timestamp::now().as_millisecond());
@@ -173,7 +174,7 @@ impl Request {
         let copied = std::thread::scope(|scope| scope.spawn(copy).join()).expect("the copy does not panic")?;
         session.client.create_topic(new).await.map_err(refused)?;
         check_adopted(session, &name, &copied).await?;
-        self.report(session, source, &name, &copied)
+        self.report(session, topic, source_exists, &name, &copied)
     }
 
     fn accept(&self, copied: Vec<Copied>) -> Result<Vec<Copied>, CliError> {
@@ -189,7 +190,8 @@ impl Request {
     fn report(
         &self,
         session: &Session,
-        (topic, exists): (&StoredTopic, bool),
+        topic: &StoredTopic,
+        exists: bool,
         name: &Text,
         copied: &[Copied],
     ) -> Result<(), CliError> {

@@ -51,7 +51,7 @@ pub async fn gather(prober: &Prober<'_>, bootstrap: &[(String, u16)], found: &mu
     let conditions = Conditions::read(&session, &reached.iter().copied().collect()).await;
     let cluster = found.cluster.insert(Cluster { metadata, nodes, conditions, quorum, health });
     if has_controller && !reached.is_empty() {
-        let workload = workload::gather(&session, (cluster, &roster), &reached, &mut found.unchecked).await;
+        let workload = workload::gather(&session, cluster, &roster, &reached, &mut found.unchecked).await;
         found.workload.insert(workload).clock_skew_ms = skew_ms.unwrap_or(0);
     }
     Ok(())

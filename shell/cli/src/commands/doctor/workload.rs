@@ -13,7 +13,8 @@ use vltava_client::{ClusterDescription, Error, ErrorCode, NodeId, OffsetSpec, Te
 /// `reached` are the unfenced brokers that respond.
 pub async fn gather(
     session: &Session,
-    (cluster, roster): (&Cluster, &ClusterDescription),
+    cluster: &Cluster,
+    roster: &ClusterDescription,
     reached: &[NodeId],
     unchecked: &mut Vec<(String, String)>,
 ) -> Workload {

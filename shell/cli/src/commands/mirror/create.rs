@@ -131,7 +131,7 @@ impl Alter {
         let mut spec = old.clone();
         self.unset.iter().try_for_each(|given| unset(&mut spec, given))?;
         let spec = self.settings.apply(spec)?;
-        let report = mirror::check_change(session, link, [&old, &spec]).await?;
+        let report = mirror::check_change(session, link, &old, &spec).await?;
         report.iter().try_for_each(|report| accept(session, link, report, "altered"))?;
         mirror::alter(session, &status, &spec, self.mode.dry_run).await?;
         let json = json!({ "link": link, "check": report });

@@ -45,7 +45,7 @@ pub(super) async fn run(
     let (mut rows, mut problems) = (Vec::new(), Vec::new());
     for group in groups {
         let scenario = Scenario { to: file.remove(&printable(group)).unwrap_or_default(), ..scenario.clone() };
-        match reset(given, session, (family, group), &scenario).await {
+        match reset(given, session, family, group, &scenario).await {
             Ok(offsets) => {
                 rows.extend(offsets.iter().map(|((topic, index), offset)| row([group, topic, index, offset])))
             }
@@ -72,7 +72,8 @@ pub fn combined(errors: Vec<CliError>) -> Result<(), CliError> {
 async fn reset(
     given: &Arguments,
     session: &Session,
-    (family, id): (&Family, &str),
+    family: &Family,
+    id: &str,
     scenario: &Scenario,
 ) -> Result<Offsets, CliError> {
     if given.has("from-file") && scenario.to.is_empty() {

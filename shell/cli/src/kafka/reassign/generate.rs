@@ -15,7 +15,7 @@ use vltava_client::{NodeId, PartitionIndex, Text};
 
 pub async fn run(given: &Arguments, session: &Session, snapshot: &ClusterSnapshot) -> Result<(), CliError> {
     let mut topics = BTreeSet::new();
-    each_entry(given, ("topics-to-move-json-file", "topics"), |entry| {
+    each_entry(given, "topics-to-move-json-file", "topics", |entry| {
         topics.replace(field::<String>(entry, "topic")?).map_or(Ok(()), |topic| Err(format!("{topic} is listed twice")))
     })?;
     for topic in &topics {

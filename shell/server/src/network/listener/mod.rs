@@ -168,7 +168,7 @@ impl Acceptor {
                             format!("listener {} reached max.connections: new connections had to wait", endpoint.name);
                         self.log_limiter.borrow_mut().warn(Instant::now(), &text);
                     }
-                    self.accepted(stream, canonical(peer), bound, (number, &endpoint));
+                    self.accepted(stream, canonical(peer), bound, number, &endpoint);
                 }
                 // The client disconnected before it was accepted.
                 Err(error) if error.kind() == io::ErrorKind::ConnectionAborted => {}
@@ -190,7 +190,8 @@ impl Acceptor {
         stream: TcpStream,
         peer: SocketAddr,
         bound: Option<SocketAddr>,
-        (number, endpoint): (usize, &Endpoint),
+        number: usize,
+        endpoint: &Endpoint,
     ) {
         let permit = match self.driver.resources.connections.admit(peer.ip(), endpoint) {
             Ok(permit) => permit,

@@ -49,8 +49,7 @@ impl ShardDriver {
         let uses_tls = established.is_some();
         let certified = established.as_ref().and_then(|established| established.certified.clone());
         let connections = self.connections.borrow().len() * self.resources.shards.len().saturating_sub(1).max(1);
-        let connection =
-            Connection::new((id, peer), stream, established, permit, (&self.resources.memory, connections));
+        let connection = Connection::new(id, peer, stream, established, permit, &self.resources.memory, connections);
         self.connections.borrow_mut().insert(connection.id, Rc::clone(&connection));
         let is_stranger = door.tls.is_some() && !uses_tls;
         let gate = door.gate.filter(|_| !is_stranger);

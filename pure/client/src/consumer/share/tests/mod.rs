@@ -119,8 +119,9 @@ fn every_acquired_offset_is_delivered_or_skipped_exactly_once() {
         let ranges: Vec<_> = (0..3).map(|_| (below(26) - 2, below(26) - 2, 1)).collect();
         let expected: BTreeSet<i64> = ranges.iter().flat_map(|range| range.0.max(0)..=range.1).collect();
         let source = Source { node: NodeId(1), session: 1, partition: (TopicId::ZERO, PartitionIndex(0)) };
-        let fetched = (Bytes::from(bytes), &acquired(0, &[], &ranges).acquired_records[..]);
-        let mut acquisition = Acquisition::new(source, ("a".into(), PartitionIndex(0)), fetched, seed % 2 == 0);
+        let ranges = acquired(0, &[], &ranges).acquired_records;
+        let mut acquisition =
+            Acquisition::new(source, ("a".into(), PartitionIndex(0)), Bytes::from(bytes), &ranges, seed % 2 == 0);
         let mut skipped = Skipped::default();
         acquisition.advance(&mut skipped);
         let mut seen: Vec<i64> = std::iter::from_fn(|| Some(acquisition.take(&mut skipped)?.0.offset.0)).collect();
