@@ -1,7 +1,6 @@
 //! The typed topic configuration that a log enforces; `metadata` defines the names and parses the values. An infinite
 //! duration is `u64::MAX`, and an absent limit is `None`.
 
-use crate::Origin;
 use record::{Codec, Rules, TimestampType};
 use types::Timestamp;
 
@@ -130,6 +129,17 @@ macro_rules! config_from_settings {
             $($others)*
         }
     }};
+}
+
+/// The source of the batches, which determines how they are validated.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Origin {
+    /// A producer: sequences and epochs are checked.
+    Client,
+    /// A group or transaction coordinator: its batches have no sequences, and its markers end transactions.
+    Coordinator,
+    /// The metadata log.
+    Controller,
 }
 
 impl Config {

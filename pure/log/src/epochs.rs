@@ -1,7 +1,6 @@
 //! The leader epoch cache (the start offset of each epoch) and its `leader-epoch-checkpoint` file.
 
-use crate::recovery::summary::add_to_digest;
-use crate::segment::order;
+use crate::digest::add_to_digest;
 use record::Header;
 use std::fmt::Write;
 use std::ops::Range;
@@ -91,7 +90,7 @@ impl Epochs {
     pub(crate) fn check_known(&self, from: Offset, header: &Header) -> Result<(), String> {
         let Header { base_offset, leader_epoch, .. } = *header;
         match base_offset >= from && self.contradicts(base_offset, leader_epoch) {
-            true => Err(order::unexpected_epoch(base_offset, leader_epoch)),
+            true => Err(unexpected_epoch(base_offset, leader_epoch)),
             false => Ok(()),
         }
     }
@@ -202,6 +201,10 @@ impl KnownEpochs {
     pub(crate) fn check(&self, header: &Header) -> Result<(), String> {
         if header.base_offset < self.offsets.end { self.all.check_known(self.offsets.start, header) } else { Ok(()) }
     }
+}
+
+pub(crate) fn unexpected_epoch(offset: Offset, epoch: LeaderEpoch) -> String {
+    format!("the batch at offset {offset} has the unexpected leader epoch {epoch}")
 }
 
 #[cfg(test)]

@@ -1,6 +1,6 @@
 //! Log errors. The replica maps them to Kafka error codes and goes offline on fatal ones.
 
-use crate::{DiskError, ErrorKind};
+use crate::disk::{DiskError, ErrorKind};
 use record::Invalid;
 use std::fmt;
 use types::{ErrorCode, Offset};

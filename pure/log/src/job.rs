@@ -1,9 +1,13 @@
 //! Blocking log operations, which run off the shard's thread and return their result to the log. A job never accesses
 //! the `Log` itself, only files that are immutable or append-only.
 
-use crate::cleaner::{CleanJob, Cleaned};
-use crate::recovery::verify::{Verified, VerifyJob};
-use crate::{Disk, DiskError, DynDisk, Error, SyncJob, Synced};
+use crate::cleaner::CleanJob;
+use crate::disk::dyn_disk::DynDisk;
+use crate::disk::{Disk, DiskError};
+use crate::error::Error;
+use crate::state::cleaning::Cleaned;
+use crate::verify::{Verified, VerifyJob};
+use crate::write::sync::{SyncJob, Synced};
 
 /// A blocking operation on one log.
 pub enum Job {

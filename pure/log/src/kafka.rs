@@ -1,8 +1,9 @@
 //! Recognizes partition directories that Apache Kafka wrote.
 
-use crate::disk::if_exists;
-use crate::recovery::index_check::unpadded_entries;
-use crate::{Disk, DiskFile, DiskResult, DynDisk, Open, names};
+use crate::disk::dyn_disk::DynDisk;
+use crate::disk::{Disk, DiskFile, DiskResult, Open, if_exists};
+use crate::names;
+use crate::segment::index_check::unpadded_entries;
 use types::Offset;
 
 /// Exists in the root of a log directory from the first start after Kafka until all of its logs are recovered.

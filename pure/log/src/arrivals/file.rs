@@ -9,9 +9,14 @@
 //! A full disk must still sync and shut down, so a failed write does not hold the recovery point back. Each tick retries it, and
 //! until then an empty marker, which needs no data block, makes recovery use the modification times of all segments.
 
-use super::{Arrival, Arrivals, precision_ms};
-use crate::recovery::leftovers::Contents;
-use crate::{Disk, DiskError, DiskFile, DynDisk, Error, ErrorKind, Log, Open, names};
+use crate::arrivals::precision_ms;
+use crate::disk::dyn_disk::DynDisk;
+use crate::disk::{Disk, DiskError, DiskFile, ErrorKind, Open};
+use crate::error::Error;
+use crate::log::Log;
+use crate::names;
+use crate::segment::leftovers::Contents;
+use crate::state::arrivals::{Arrival, Arrivals};
 use std::collections::BTreeMap;
 use std::fmt::Write;
 use std::sync::Arc;

@@ -21,12 +21,10 @@
 //! precision later, but never counts from after the last write to its segment, so that a shorter retention applies at once.
 
 pub(crate) mod file;
-mod steps;
 
-pub use steps::{Arrival, Arrivals};
-
-use crate::write::append::Incoming;
-use crate::{Config, Log};
+use crate::config::Config;
+use crate::log::{Incoming, Log};
+use crate::state::arrivals::{Arrival, ArrivalState, Arrivals};
 use std::ops::Range;
 use types::{Offset, Timestamp};
 
@@ -36,39 +34,6 @@ const PRECISION_MS_MIN: u64 = 1_000;
 const PRECISION_MS_MAX: u64 = 600_000;
 /// Local retention loses no record, so it is not worth frequent steps.
 const LOCAL_PRECISION_MS_MIN: u64 = 10_000;
-
-#[derive(Debug)]
-pub(crate) struct ArrivalState {
-    table: Arrivals,
-    /// Up to this time, old records without a step were copied from another log, and did not arrive here.
-    copied_until: Timestamp,
-    /// Changes with whatever the file must have.
-    version: u32,
-    written: Option<u32>,
-    /// The last write of the file has failed.
-    has_failed: bool,
-}
-
-impl Default for ArrivalState {
-    fn default() -> ArrivalState {
-        ArrivalState::EMPTY
-    }
-}
-
-impl ArrivalState {
-    const EMPTY: ArrivalState = ArrivalState {
-        table: Arrivals::EMPTY,
-        copied_until: Timestamp::NONE,
-        version: 0,
-        written: Some(0),
-        has_failed: false,
-    };
-
-    /// Writes of old records up to this time are accounted for.
-    fn known_until(&self) -> Timestamp {
-        self.table.steps().last().map_or(self.copied_until, |(_, time)| self.copied_until.max(*time))
-    }
-}
 
 fn precision_ms(config: &Config) -> i64 {
     let share = |ms: Option<u64>| ms.map_or(u64::MAX, |ms| ms / STEPS_PER_RETENTION);

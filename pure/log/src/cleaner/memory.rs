@@ -1,6 +1,6 @@
 //! Estimates the memory of a compaction, and fits it into a limit.
 
-use super::{CleanJob, key_map};
+use crate::cleaner::{CleanJob, key_map};
 
 /// A batch of the default maximum size and its rewritten copy, the output buffer, and the state of a codec.
 const BUFFER_BYTES: usize = 4 << 20;

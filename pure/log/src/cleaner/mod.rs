@@ -29,22 +29,23 @@
 //! tombstone, so it copies the log again.
 
 mod key_map;
-mod memory;
-mod passes;
-mod schedule;
+pub(crate) mod memory;
+pub(crate) mod passes;
 
-pub use memory::CleanMemory;
-pub use passes::{CleanProgress, Compaction};
-
+use crate::config::Config;
+use crate::disk::dyn_disk::{DynDisk, DynFile};
+use crate::disk::{Disk, DiskFile, Open};
 use crate::epochs::KnownEpochs;
+use crate::error::Error;
+use crate::log::Identity;
+use crate::names;
 use crate::producers::producer_table::ProducerTable;
 use crate::producers::read_marker;
-use crate::repair::walk;
 use crate::segment::batches::BatchReader;
 use crate::segment::list::Digest;
 use crate::segment::txn_index::{self, Aborted};
-use crate::segment::{PartitionDir, Segment, log_path, order};
-use crate::{Config, Disk, DiskFile, DynDisk, DynFile, Error, Identity, Open, names};
+use crate::segment::{PartitionDir, Segment, log_path, order, walk};
+use crate::state::cleaning::Group;
 use key_map::KeyMap;
 use record::{Cleaning, Header};
 use std::collections::{BTreeMap, BTreeSet};
@@ -91,24 +92,6 @@ pub struct CleanJob {
     /// where a leader epoch begins, which is the only evidence that the bucket has other records at the same offsets.
     pub(crate) epoch_starts: Vec<Offset>,
     pub(crate) epochs: KnownEpochs,
-}
-
-/// Cleaned segments that are ready to replace their sources.
-#[derive(Debug, Default)]
-pub struct Cleaned {
-    pub(crate) groups: Vec<Group>,
-    pub(crate) cleaned_to: Offset,
-    pub(crate) purged_to: Offset,
-    /// Above `cleaned_to` if the keys did not fit into the map.
-    pub(crate) goal: Offset,
-}
-
-/// One new segment.
-#[derive(Debug)]
-pub(crate) struct Group {
-    pub sources: Vec<Offset>,
-    /// Its file is not open.
-    pub segment: Segment,
 }
 
 /// The latest offset of each key from `first_dirty` up to `end`.

@@ -1,9 +1,14 @@
 //! Runs the two passes of a compaction in steps of limited I/O, so that the caller can throttle it without blocking a thread.
 
-use super::{CleanJob, CleanMemory, Cleaned, Group, KeyMap, Map, Output, Source, Transactions};
+use crate::cleaner::key_map::KeyMap;
+use crate::cleaner::memory::CleanMemory;
+use crate::cleaner::{CleanJob, Map, Output, Source, Transactions};
+use crate::disk::Disk;
+use crate::disk::dyn_disk::DynDisk;
+use crate::error::Error;
 use crate::segment::batches::BatchReader;
 use crate::segment::list::Digest;
-use crate::{Disk, DynDisk, Error};
+use crate::state::cleaning::{Cleaned, Group};
 use record::Header;
 use std::ops::{ControlFlow, Range};
 use types::Offset;

@@ -24,18 +24,13 @@
 //! A truncation or restart is durable when it returns. A new log start offset is persisted by the checkpoint that the
 //! owner of the log writes after [`Log::take_discards`], and its segments are deleted after [`Log::set_checkpointed_start`].
 
-mod journal;
 mod quarantine;
-mod resume;
-mod retention;
+pub(crate) mod resume;
 mod truncate;
 
-pub use journal::Discard;
-pub use resume::Resume;
-
-use crate::{Error, Log};
-use journal::Journal;
-use quarantine::Quarantine;
+use crate::error::Error;
+use crate::log::Log;
+use crate::state::gate::Discard;
 use std::fmt;
 use types::{ErrorCode, Instant, LeaderEpoch, Now, Offset};
 
@@ -133,38 +128,6 @@ impl fmt::Display for Reason {
 #[derive(Debug)]
 pub(crate) struct Permit {
     quarantines: bool,
-}
-
-types::with_defaults! {
-    /// What restricts a log's removals, and what they have left behind.
-    #[derive(Debug)]
-    pub(crate) struct Gate {
-        paused_until: Instant = Instant(0),
-        unclean_epoch: LeaderEpoch = LeaderEpoch::NONE,
-        /// See [`Log::set_checkpointed_start`].
-        pub checkpointed_start: Option<Offset> = None,
-        pub peers: Peers = Peers::default(),
-        journal: Journal = Journal::default(),
-        quarantine: Quarantine = Quarantine::default(),
-    }
-}
-
-/// What the other replicas of the partition mean for retention and compaction.
-#[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Peers {
-    /// Only the leader's clock expires records. Otherwise a follower with a wrong clock would delete them, and then lead.
-    pub has_other_leader: bool,
-    /// A replica that is out of sync may have a key or an aborted record, and still lack its tombstone or marker.
-    pub is_any_behind: bool,
-}
-
-impl Gate {
-    /// Continues the restrictions and the unreported discards of a log that this one replaces.
-    pub(crate) fn inherit(&mut self, original: &Gate) {
-        (self.paused_until, self.unclean_epoch) = (original.paused_until, original.unclean_epoch);
-        self.checkpointed_start = original.checkpointed_start;
-        (self.peers, self.journal) = (original.peers, original.journal.clone());
-    }
 }
 
 impl Log {

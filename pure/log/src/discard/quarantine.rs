@@ -13,40 +13,19 @@
 //! - On a full disk, an unsynced tail is truncated without a copy.
 //! - A file that was cut from the middle of a segment begins with the damaged bytes, which a reader must skip.
 
-use super::Permit;
-use crate::disk::if_exists;
-use crate::recovery::tail;
-use crate::{Disk, DiskFile, DynFile, Error, ErrorKind, Log, Open, names};
+use crate::discard::Permit;
+use crate::disk::dyn_disk::DynFile;
+use crate::disk::{Disk, DiskFile, ErrorKind, Open, if_exists};
+use crate::error::Error;
+use crate::log::Log;
+use crate::names;
+use crate::segment::tail;
 use std::ops::Range;
 use types::{Instant, Offset};
 
-/// Per partition. The latest removal alone may exceed them.
-const BYTES_MAX: u64 = 1 << 30;
-const FILES_MAX: usize = 16;
 /// The disk is nearly full with less than a twentieth of it free, and less than this.
 const FREE_BYTES_MIN: u64 = 1 << 30;
 const SPACE_CHECK_INTERVAL_MS: u64 = 10_000;
-
-#[derive(Debug, Default)]
-pub(super) struct Quarantine {
-    /// The name and size of each file, oldest first.
-    files: Vec<(String, u64)>,
-    /// How many of the newest files belong to the removal in progress.
-    latest: usize,
-    space_checked_at: Instant,
-}
-
-impl Quarantine {
-    fn add(&mut self, name: String, bytes: u64) {
-        self.files.push((name, bytes));
-        self.latest += 1;
-    }
-
-    fn has_excess(&self) -> bool {
-        let bytes: u64 = self.files.iter().map(|(_, bytes)| bytes).sum();
-        self.files.len() > self.latest && (self.files.len() > FILES_MAX || bytes > BYTES_MAX)
-    }
-}
 
 impl Log {
     /// Takes a segment out of the log, durably. Returns the full path of its quarantined file, if it got one.

@@ -1,10 +1,15 @@
 //! Restarts a log behind records that are in remote storage, without downloading them.
 
-use super::{Reason, Span};
+use crate::config::Origin;
+use crate::discard::{Reason, Span};
+use crate::disk::Disk;
 use crate::epochs::Epochs;
+use crate::error::Error;
+use crate::log::Log;
+use crate::names;
 use crate::producers::producer_snapshot;
 use crate::segment::Segment;
-use crate::{AbortedRange, Disk, Error, Log, Origin, names};
+use crate::segment::txn_index::AbortedRange;
 use record::{EndTransaction, Rules, Template};
 use types::{ErrorCode, LeaderEpoch, Now, Offset};
 

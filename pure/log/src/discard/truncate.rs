@@ -1,11 +1,14 @@
 //! Truncates a log to an offset, or completely.
 
-use super::Permit;
-use crate::recovery::Report;
+use crate::discard::Permit;
+use crate::disk::{Disk, DiskFile, Open};
+use crate::error::Error;
+use crate::log::{Log, Report};
+use crate::names;
 use crate::segment::scan::Scan;
 use crate::segment::{PartitionDir, log_path};
-use crate::state::{Frozen, Generation};
-use crate::{Disk, DiskFile, Error, Log, Open, names};
+use crate::state::durability::Generation;
+use crate::state::producer_schedule::Frozen;
 use std::sync::Arc;
 use types::{Now, Offset};
 

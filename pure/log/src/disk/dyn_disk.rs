@@ -2,7 +2,7 @@
 //!
 //! Code that uses them is compiled once for all disks. The indirect call is negligible beside the system call that follows.
 
-use crate::{Disk, DiskFile, DiskResult, Open, Space};
+use crate::disk::{Disk, DiskFile, DiskResult, Open, Space};
 use std::any::Any;
 use std::fmt;
 use std::sync::Arc;

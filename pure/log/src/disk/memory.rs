@@ -4,7 +4,7 @@
 //! Directory entries behave as on a journaling file system: changes become durable in order, syncing a directory
 //! persists its entries, and syncing a file does not persist its name.
 
-use crate::{Disk, DiskError, DiskFile, DiskResult, ErrorKind, Open, Space};
+use crate::disk::{Disk, DiskError, DiskFile, DiskResult, ErrorKind, Open, Space};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::mpsc::Sender;
 use std::sync::{Arc, MutexGuard, Weak};

@@ -26,10 +26,9 @@
 
 pub(crate) mod producer_snapshot;
 pub(crate) mod producer_table;
-pub(crate) mod snapshot_files;
 
-use crate::Error;
-use crate::state::on_demand::{Empty, OnDemand};
+use crate::error::Error;
+use crate::on_demand::{Empty, OnDemand};
 use producer_table::ProducerTable;
 use record::{EndTransaction, Header};
 use std::collections::{BTreeMap, VecDeque};

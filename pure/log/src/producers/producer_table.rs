@@ -2,6 +2,7 @@
 //!
 //! A clone shares its chunks, so a job gets a consistent view of any number of producers at almost no cost to the shard.
 
+use crate::on_demand::Empty;
 use crate::producers::{BATCHES_KEPT, BatchMetadata, Producer};
 use std::sync::Arc;
 use types::ProducerId;
@@ -58,7 +59,7 @@ impl Totals {
     }
 }
 
-impl crate::state::on_demand::Empty for ProducerTable {
+impl Empty for ProducerTable {
     fn empty() -> &'static ProducerTable {
         const TOTALS: Totals = Totals { producers: 0, entries: 0, with_several_batches: 0, with_ended_transaction: 0 };
         static EMPTY: ProducerTable = ProducerTable { chunks: Vec::new(), totals: TOTALS, copied: 0 };

@@ -1,44 +1,19 @@
 //! Resolves an offset range to a file range, and verifies it for the readers that act on its headers.
 
-pub(crate) mod timestamps;
+mod timestamps;
 pub(crate) mod unread;
 
-use crate::segment::batches::BatchReader;
+use crate::disk::DiskFile;
+use crate::epochs::unexpected_epoch;
+use crate::error::Error;
+use crate::log::Log;
+use crate::range::{FileRange, Range};
+use crate::segment::batches::{BatchReader, read_batch};
 use crate::segment::scan::{Found, Stop};
 use crate::segment::{PartitionDir, first_batch, log_path, order};
-use crate::{DiskFile, DynFile, Error, Log};
 use record::{Header, Invalid};
 use std::ops::ControlFlow;
-use timestamps::read_batch;
 use types::{Instant, Offset};
-
-/// The parameters of a read.
-#[derive(Clone, Copy, Debug)]
-pub struct Range {
-    /// The first batch is the one that contains this offset, or the next one if the offset was removed.
-    pub from: Offset,
-    /// No batch at or above this offset.
-    pub upper: Offset,
-    pub max_bytes: u32,
-    /// Return the first batch even if it exceeds `max_bytes`.
-    pub min_one_batch: bool,
-}
-
-/// Consecutive batches in a file.
-#[derive(Clone, Debug)]
-pub struct FileRange {
-    pub file: DynFile,
-    pub position: u64,
-    pub length: u32,
-    /// The length of the first batch. A shorter response is useless to the reader.
-    pub first_length: u32,
-    /// The exact number of bytes available, up to `max_bytes`. Unlike `length`, it includes a partial last batch.
-    pub ready_length: u32,
-    /// The segment is sealed and entirely visible to the reader.
-    pub is_sealed: bool,
-    /// The range can probably be sent without blocking on the disk.
-    pub cached: bool,
-}
 
 /// This many of the active segment's newest bytes are assumed to be in the page cache, without checking.
 const SURELY_CACHED_BYTES: u32 = 4 << 20;
@@ -202,7 +177,7 @@ impl Log {
         if neighbors.any(|it| order::confirms_epoch(&it, leader_epoch, &self.epochs)) {
             return Ok(());
         }
-        Err(self.corrupt(at, found.position, order::unexpected_epoch(base_offset, leader_epoch)))
+        Err(self.corrupt(at, found.position, unexpected_epoch(base_offset, leader_epoch)))
     }
 
     /// Verifies the batches on both sides of each epoch change in `piece`, the result of a read at offset `from`. A reader that

@@ -1,21 +1,14 @@
 //! Finding records by their timestamp.
 
-use crate::segment::batches::BatchReader;
+use crate::error::Error;
+use crate::log::Log;
+use crate::range::Dated;
+use crate::segment::batches::{BatchReader, read_batch};
 use crate::segment::scan::Found;
 use crate::segment::{PartitionDir, log_path};
-use crate::{DiskFile, DynFile, Error, Log};
-use record::Header;
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
-use types::{LeaderEpoch, Offset, Timestamp};
-
-/// A record that was found by its timestamp.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Dated {
-    pub offset: Offset,
-    pub timestamp: Timestamp,
-    pub leader_epoch: LeaderEpoch,
-}
+use types::Timestamp;
 
 impl Log {
     /// The first local record whose timestamp is `timestamp` or later.
@@ -120,12 +113,4 @@ impl Log {
         }
         Ok(None)
     }
-}
-
-/// All bytes of the batch at `position`.
-pub(crate) fn read_batch(file: &DynFile, position: u32, header: &Header) -> Result<Vec<u8>, Error> {
-    let mut bytes = vec![0; header.size_bytes()];
-    let read = file.read_at(u64::from(position), &mut bytes)?;
-    bytes.truncate(read);
-    Ok(bytes)
 }

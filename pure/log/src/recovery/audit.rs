@@ -1,13 +1,18 @@
 //! Compares each segment file with the log's segment list, and gets its verdict from `cases`. Startup, moves and repair all
 //! begin here.
 
-use super::cases::{Certainty, DigestFact, Fact, Verdict};
-use super::leftovers::{self, Contents};
+use crate::discard::Reason;
+use crate::disk::{Disk, DiskFile, Open};
 use crate::epochs::{Epochs, KnownEpochs};
+use crate::error::Error;
+use crate::names;
+use crate::recovery::cases::{Certainty, DigestFact, Fact, Verdict};
+use crate::recovery::summary::{Evidence, Summary};
+use crate::recovery::{Recovery, Trust};
 use crate::segment::fingerprints::Fingerprint;
-use crate::segment::list::{Digest, Listed, UnsyncedEpochs};
+use crate::segment::leftovers::{self, Contents};
+use crate::segment::list::{Digest, Listed, SegmentList, UnsyncedEpochs};
 use crate::segment::{PartitionDir, rewritten};
-use crate::{Disk, DiskFile, Error, Evidence, Open, Reason, Recovery, SegmentList, Summary, Trust, names};
 use record::Header;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;

@@ -3,6 +3,8 @@
 //!
 //! `audit` observes the [`Fact`]s and `symptoms` the [`Symptom`]s. Neither decides what they mean.
 
+use Fails::{Always, IfListLacksSizes, IfRepairable, Never};
+
 /// How far the segment list binds the files.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Certainty {
@@ -128,8 +130,6 @@ pub(crate) enum Fails {
     IfListLacksSizes,
     Never,
 }
-
-use Fails::{Always, IfListLacksSizes, IfRepairable, Never};
 
 /// The symptoms that the names and sizes of the files show. The first one is reported.
 #[rustfmt::skip]

@@ -1,13 +1,15 @@
 //! The part of recovery that reads a suspect segment completely, indexes its intact batches, and lists its damaged ranges.
 
+use crate::disk::dyn_disk::DynFile;
 use crate::epochs::Epochs;
+use crate::error::Error;
+use crate::log::Log;
 use crate::recovery::audit::{Audit, Remedy, loss};
-use crate::repair::walk::{Part, Place, Walk, reach};
 use crate::segment::damage::{Damage, DamagedRange, Finding};
 use crate::segment::fingerprints::FOREIGN;
 use crate::segment::list::{CHANGED, Listed};
+use crate::segment::walk::{Part, Place, Walk, reach};
 use crate::segment::{PartitionDir, Segment, log_path};
-use crate::{DynFile, Error, Log};
 use std::ops::Range;
 use types::Offset;
 

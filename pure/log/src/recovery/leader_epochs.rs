@@ -31,15 +31,20 @@
 //! contradict it. As it is, the log opens, and the leader's copy of the batch at 20 shows the damage. F20 in `FAULT_MODEL.md` lists
 //! what it can cost if this replica leads first.
 
-use super::audit::{self, Audit};
-use super::cases::Certainty;
-use super::leftovers::Contents;
-use crate::epochs::Epochs;
-use crate::repair::Anchor;
+use crate::disk::{Disk, Open};
+use crate::epochs::{Epochs, unexpected_epoch};
+use crate::error::Error;
+use crate::log::Log;
+use crate::names;
+use crate::recovery::audit::{self, Audit};
+use crate::recovery::cases::Certainty;
+use crate::recovery::summary::Summary;
+use crate::recovery::{Recovery, Trust};
+use crate::segment::fingerprints::Anchor;
+use crate::segment::leftovers::Contents;
 use crate::segment::list::Digest;
 use crate::segment::scan::Found;
-use crate::segment::{PartitionDir, log_path, order};
-use crate::{Disk, Error, Log, Open, Recovery, Summary, Trust, names};
+use crate::segment::{PartitionDir, log_path};
 use record::Header;
 use std::ops::Range;
 use types::{LeaderEpoch, Offset};
@@ -182,7 +187,7 @@ impl Log {
                 let checked = digest.extend_to(expected, found.position, header);
                 checked.map_err(|why| audit::loss(dir, segment.base, 0, &why))?;
                 if is_repairable && header.leader_epoch < LeaderEpoch::NONE && header.next_offset() > self.start {
-                    let why = order::unexpected_epoch(header.base_offset, header.leader_epoch);
+                    let why = unexpected_epoch(header.base_offset, header.leader_epoch);
                     return Err(audit::loss(dir, segment.base, found.position, &why));
                 }
                 self.epochs.observe(header.leader_epoch, after, header.base_offset);

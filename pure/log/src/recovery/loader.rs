@@ -8,19 +8,25 @@
 //! After a crash, a log that no other replica can repair also loses a last batch with a wrong checksum, unless that is a marker.
 
 use crate::arrivals::file::LastWrites;
-use crate::discard::Permit;
+use crate::discard::{Permit, Span};
+use crate::disk::dyn_disk::DynFile;
+use crate::disk::{DiskFile, Open};
 use crate::epochs::Epochs;
-use crate::read::timestamps::read_batch;
+use crate::error::Error;
+use crate::kafka;
+use crate::log::{Log, Report};
 use crate::recovery::audit::{self, Audit};
 use crate::recovery::cases::{Certainty, Verdict};
-use crate::recovery::index_check::StoredIndexes;
 use crate::recovery::inspection::Inspection;
-use crate::recovery::leftovers::Contents;
-use crate::recovery::tail;
+use crate::recovery::summary::Summary;
+use crate::recovery::{Recovery, Trust};
+use crate::segment::batches::read_batch;
 use crate::segment::index::Index;
+use crate::segment::index_check::StoredIndexes;
+use crate::segment::leftovers::Contents;
+use crate::segment::legacy::has_legacy_messages;
 use crate::segment::scan::{Found, Scan, Stop};
-use crate::segment::{PartitionDir, Segment, first_batch, gaps, log_path, txn_index};
-use crate::{DiskFile, DynFile, Error, Log, Open, Recovery, Report, Span, Summary, Trust, has_legacy_messages, kafka};
+use crate::segment::{PartitionDir, Segment, first_batch, gaps, log_path, tail, txn_index};
 use record::Invalid;
 use types::{Offset, Timestamp};
 

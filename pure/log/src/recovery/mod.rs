@@ -16,7 +16,7 @@
 //!
 //! # Steps
 //!
-//! 1. `leftovers` completes or undoes an interrupted compaction, and `restore` takes the operator's backups.
+//! 1. `segment::leftovers` completes or undoes an interrupted compaction, and `restore` takes the operator's backups.
 //! 2. `audit` compares names and sizes with the list, and the tables in `cases` give each segment its verdict.
 //! 3. `loader` finds where each segment ends. It scans only what the verdict and [`Trust`] leave in doubt; `inspection` reads the
 //!    suspect segments completely. Before and after it, `symptoms` looks for losses of the log as a whole.
@@ -48,34 +48,34 @@
 
 pub(crate) mod audit;
 mod cases;
-pub(crate) mod index_check;
 mod inspection;
 mod leader_epochs;
-pub(crate) mod leftovers;
-pub(crate) mod loader;
+mod loader;
 mod rebuild;
 mod replay;
 mod restore;
 pub(crate) mod summary;
 pub(crate) mod symptoms;
-pub(crate) mod tail;
-pub(crate) mod verify;
 
 use crate::arrivals::file::LastWrites;
-use crate::discard::Permit;
-use crate::epochs::Epochs;
-use crate::segment::{PartitionDir, log_path, order, rewritten};
-use crate::state::Verification;
-use crate::{
-    Config, Disk, DynDisk, Error, ErrorKind, Evidence, Identity, Log, Open, Reason, SegmentList, Span, Summary,
-    checkpoint, names,
-};
+use crate::config::Config;
+use crate::discard::{Permit, Reason, Span};
+use crate::disk::dyn_disk::DynDisk;
+use crate::disk::{Disk, ErrorKind, Open};
+use crate::epochs::{Epochs, unexpected_epoch};
+use crate::error::Error;
+use crate::log::{Identity, Log, Report};
+use crate::segment::leftovers::{self, Contents};
+use crate::segment::list::SegmentList;
+use crate::segment::{PartitionDir, log_path, rewritten};
+use crate::state::verification::Verification;
+use crate::{checkpoint, names};
 use audit::Audit;
 use cases::{Certainty, Verdict};
-use leftovers::Contents;
 use loader::Loader;
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use summary::{Evidence, Summary};
 use symptoms::Examination;
 use types::{LeaderEpoch, Now, Offset};
 
@@ -104,17 +104,6 @@ pub struct Recovery {
     pub start_offset: Offset,
     /// From `cleaner-offset-checkpoint`, or 0 if it has no entry.
     pub cleaned_to: Offset,
-}
-
-/// The findings of recovery, for the broker's log.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Report {
-    pub segments: usize,
-    pub scanned_bytes: u64,
-    /// Bytes of a torn or corrupt tail that were cut off.
-    pub cut_bytes: u64,
-    /// Messages for the operator, one line each.
-    pub notes: Vec<String>,
 }
 
 const METADATA_BYTES_MAX: usize = 4096;
@@ -197,7 +186,7 @@ impl Recovery {
         let last_writes = self.load_segments(&mut log, &audit, &contents, epochs.as_ref(), &mut report)?;
         if let Some((wrong, start)) = self.find_wrong_epoch(&mut log, &audit, epochs.as_ref(), epoch)? {
             let base = log.segments[log.segment_of(start)].base;
-            return Err(audit::loss(dir, base, 0, &order::unexpected_epoch(start, wrong)));
+            return Err(audit::loss(dir, base, 0, &unexpected_epoch(start, wrong)));
         }
         self.settle_offsets(&mut log, &audit, contents.remote_start, &mut report)?;
         let epochs = epochs.unwrap_or_default();

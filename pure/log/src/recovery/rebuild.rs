@@ -2,15 +2,17 @@
 //!
 //! The offset and time indexes are too large to read at startup. Their entries are checked when a lookup uses them.
 
+use crate::disk::{Disk, DiskFile, Open};
+use crate::error::Error;
+use crate::log::{Log, Report};
+use crate::names;
 use crate::producers::read_marker;
-use crate::read::timestamps::read_batch;
 use crate::recovery::audit::Audit;
 use crate::recovery::cases::{Certainty, Verdict};
-use crate::recovery::summary::{aborted_digest, times_digest};
-use crate::segment::batches::BatchReader;
+use crate::recovery::summary::{Summary, aborted_digest, times_digest};
+use crate::segment::batches::{BatchReader, read_batch};
 use crate::segment::list::Listed;
 use crate::segment::{PartitionDir, Segment, log_path, txn_index};
-use crate::{Disk, DiskFile, Error, Log, Open, Report, Summary, names};
 use std::ops::Range;
 use types::{Offset, Timestamp};
 

@@ -1,13 +1,16 @@
 //! Rebuilds the producer state and the transaction indexes from a snapshot and the batches after it.
 
-use crate::disk::if_exists;
-use crate::producers::{BATCHES_KEPT, Producers, read_marker, snapshot_files};
-use crate::read::timestamps::read_batch;
+use crate::disk::dyn_disk::DynFile;
+use crate::disk::{Disk, Open, if_exists};
+use crate::error::Error;
+use crate::log::{Log, Report, snapshot_files};
+use crate::names;
+use crate::producers::{BATCHES_KEPT, Producers, read_marker};
 use crate::recovery::audit::loss;
+use crate::segment::batches::read_batch;
 use crate::segment::scan::Found;
 use crate::segment::txn_index::{self, Aborted};
 use crate::segment::{PartitionDir, Segment, log_path};
-use crate::{Disk, DynFile, Error, Log, Open, Report, names};
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::Range;
 use types::{Offset, ProducerId};

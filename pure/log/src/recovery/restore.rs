@@ -1,12 +1,16 @@
 //! Replaces a damaged segment with the copy that the operator has put beside it, once the segment list confirms that copy.
 //! Overwriting the segment with an older backup would lose the records that were appended since.
 
-use crate::recovery::leftovers::Contents;
-use crate::recovery::tail;
-use crate::repair::walk;
+use crate::discard::{Reason, Span};
+use crate::disk::dyn_disk::DynFile;
+use crate::disk::{Disk, DiskFile, Open};
+use crate::error::Error;
+use crate::log::Log;
+use crate::names;
 use crate::segment::fingerprints::Head;
-use crate::segment::list::Listed;
-use crate::{Disk, DiskFile, DynFile, Error, Log, Open, Reason, SegmentList, Span, names};
+use crate::segment::leftovers::Contents;
+use crate::segment::list::{Listed, SegmentList};
+use crate::segment::{tail, walk};
 use types::Now;
 
 const TEMPORARY: &str = "tmp";

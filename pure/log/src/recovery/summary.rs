@@ -4,11 +4,12 @@
 //! segments are unknown at the first start, and recovery checks that each ends where the next begins.
 
 use crate::checkpoint::{HEX_FIELD_BYTES, push_hex_field};
+use crate::digest::{add_to_digest, hash};
 use crate::epochs::Epochs;
+use crate::log::Log;
 use crate::segment::Segment;
 use crate::segment::fingerprints::Fingerprint;
-use crate::segment::list::{Listed, UnsyncedEpochs};
-use crate::{Log, SegmentList};
+use crate::segment::list::{Listed, SegmentList, UnsyncedEpochs};
 use types::{LeaderEpoch, Offset, Timestamp};
 
 const VERSION: &str = "3";
@@ -195,21 +196,6 @@ impl Layout {
             weighted_bytes: sum.weighted_bytes.wrapping_add(bytes.wrapping_mul(hash(&[base.0]) | 1)),
         })
     }
-}
-
-/// Part of the stored format. It uses the mixing steps of SplitMix64.
-fn hash(fields: &[i64]) -> u64 {
-    fields.iter().fold(0, |state: u64, field| {
-        let mixed = (state ^ field.cast_unsigned()).wrapping_add(0x9e37_79b9_7f4a_7c15);
-        let mixed = (mixed ^ (mixed >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-        let mixed = (mixed ^ (mixed >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-        mixed ^ (mixed >> 31)
-    })
-}
-
-/// Adds an item to the digest of a set. The digests of disjoint sets add up, and that of an empty set is 0.
-pub(crate) fn add_to_digest(digest: u32, fields: &[i64]) -> u32 {
-    digest.wrapping_add(u32::try_from(hash(fields) >> 32).expect("32 bits remain"))
 }
 
 pub(crate) fn times_digest(segments: &[Segment]) -> u32 {

@@ -1,10 +1,13 @@
 //! Looks for the signs that a log has lost records. `cases` says which of them make recovery fail.
 
-use super::audit::{Audit, loss};
-use super::cases::{self, Fails, Symptom, Verdict};
-use super::leftovers::Contents;
+use crate::error::Error;
+use crate::log::Log;
+use crate::recovery::audit::{Audit, loss};
+use crate::recovery::cases::{self, Fails, Symptom, Verdict};
+use crate::recovery::summary::{Evidence, Summary};
+use crate::recovery::{Recovery, Trust};
 use crate::segment::fingerprints::FOREIGN;
-use crate::{Error, Evidence, Log, Recovery, Summary, Trust};
+use crate::segment::leftovers::Contents;
 use types::Offset;
 
 /// The damaged segment, and what is wrong with it.

@@ -1,9 +1,15 @@
 //! Describes a run of local batches for upload: their chunks, checksums, leader epochs, aborted transactions and producers.
 
-use crate::epochs::KnownEpochs;
-use crate::producers::{Completed, Producers, producer_snapshot, read_marker};
-use crate::segment::{log_path, order, txn_index};
-use crate::{AbortedRange, DiskFile, DynFile, Error, FilePath, Log, Producer, Range};
+use crate::digest::fingerprint;
+use crate::disk::DiskFile;
+use crate::disk::dyn_disk::DynFile;
+use crate::epochs::{KnownEpochs, unexpected_epoch};
+use crate::error::{Error, FilePath};
+use crate::log::Log;
+use crate::producers::{Completed, Producer, Producers, producer_snapshot, read_marker};
+use crate::range::Range;
+use crate::segment::txn_index::{self, AbortedRange};
+use crate::segment::{log_path, order};
 use record::{Batches, EndTransaction, HEADER_BYTES, Header};
 use types::{LeaderEpoch, Offset, ProducerId, Timestamp};
 
@@ -85,12 +91,6 @@ impl ProducerReplay {
     pub fn snapshot(&self) -> Vec<u8> {
         producer_snapshot::encode(&self.0)
     }
-}
-
-/// A batch's checksum, unless compaction has rewritten it. Every replica that has the batch intact gets the same value.
-#[must_use]
-pub fn fingerprint(header: &Header) -> Option<u32> {
-    (!header.lacks_records() && header.delete_horizon().is_none()).then_some(header.crc)
 }
 
 impl Log {
@@ -189,7 +189,7 @@ impl Export {
         if let Some(why) = stray_epoch.take().filter(|_| !is_confirmed || !is_unexpected) {
             return Err(corrupt(why));
         }
-        *stray_epoch = (is_unexpected && !is_confirmed).then(|| order::unexpected_epoch(base_offset, leader_epoch));
+        *stray_epoch = (is_unexpected && !is_confirmed).then(|| unexpected_epoch(base_offset, leader_epoch));
         self.epochs.check(header).map_err(corrupt)
     }
 

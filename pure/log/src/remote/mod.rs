@@ -7,31 +7,21 @@
 //! segment is deleted. A follower that has to restart its log never raises that offset, because as the leader it would
 //! delete the history. It restarts at the end of a remote segment, with that segment's producer snapshot.
 
-pub(crate) mod chunk;
 pub(crate) mod export;
 pub(crate) mod recall;
 
+use crate::chunk::Chunk;
+use crate::disk::dyn_disk::DynDisk;
+use crate::disk::{Disk, DiskResult, Open};
 use crate::epochs::Epochs;
-use crate::{Chunk, Dated, Disk, DiskResult, DynDisk, Error, FileRange, Log, Open, Range, names};
+use crate::error::Error;
+use crate::log::Log;
+use crate::names;
+use crate::range::{Dated, FileRange, Range};
+use crate::state::remote::RemoteState;
 use record::Header;
 use std::collections::BTreeMap;
 use types::{LeaderEpoch, Offset, Timestamp};
-
-pub(crate) struct RemoteState {
-    /// The offset in the name of the marker file. Without one, recovery starts the log at its first segment.
-    pub marker: Option<Offset>,
-    /// Everything below is durably recorded in remote storage.
-    uploaded: Offset,
-    /// Local retention keeps the segments from here on, although they are uploaded.
-    pub unverified_from: Option<Offset>,
-    /// The least compaction lag of a log with transactional producers or group offsets.
-    pub restore_lag_ms: u64,
-    /// Compaction keeps the tombstones and transaction markers from here on.
-    pub tombstones_from: Option<Offset>,
-    pub has_begun_recall: bool,
-    /// By base offset.
-    chunks: BTreeMap<Offset, Chunk>,
-}
 
 impl Log {
     /// The first offset on the local disk.

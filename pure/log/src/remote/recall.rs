@@ -4,7 +4,13 @@
 //! in front of the first local one, newest first, so the log is valid after every step. Those moves sync a directory on
 //! the shard's thread, as does the first deletion of an uploaded segment.
 
-use crate::{Arrival, Disk, DiskFile, Error, ErrorKind, FileRange, Identity, Log, Open, Reason, Span, names};
+use crate::discard::{Reason, Span};
+use crate::disk::{Disk, DiskFile, ErrorKind, Open};
+use crate::error::Error;
+use crate::log::{Identity, Log};
+use crate::names;
+use crate::range::FileRange;
+use crate::state::arrivals::Arrival;
 use types::{Now, Offset};
 
 /// Its methods block, and belong in a job.

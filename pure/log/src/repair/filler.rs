@@ -11,16 +11,21 @@
 //! | Has ended otherwise | A commit, unless the producer's next batch is committed too |
 //! | Is not known to have ended | None |
 
-use super::Survey;
-use super::hole::Hole;
-use super::walk::reach;
-use crate::producers::{read_marker, snapshot_files};
-use crate::read::timestamps::read_batch;
-use crate::recovery::leftovers::Contents;
+use crate::disk::{DiskFile, Open};
+use crate::error::Error;
+use crate::log::snapshot_files;
+use crate::names;
+use crate::producers::read_marker;
+use crate::recovery::{Recovery, Trust};
+use crate::repair::hole::Hole;
+use crate::repair::survey::Survey;
+use crate::segment::batches::read_batch;
 use crate::segment::damage::DamagedRange;
+use crate::segment::leftovers::Contents;
+use crate::segment::list::SegmentList;
 use crate::segment::scan::Scan;
+use crate::segment::walk::reach;
 use crate::segment::{log_path, txn_index};
-use crate::{DiskFile, Error, Open, Recovery, SegmentList, Trust, names};
 use bytes::Bytes;
 use record::{Builder, EndTransaction, Header, Template};
 use std::collections::BTreeMap;

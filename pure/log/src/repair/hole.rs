@@ -1,28 +1,16 @@
 //! A damaged or missing part of a segment, and which records of another replica may fill it.
 
-use super::{Neighbors, Salvaged, Survey};
+use crate::repair::neighbors::Neighbors;
+use crate::repair::salvage::Salvaged;
+use crate::repair::survey::Survey;
+use crate::segment::fingerprints::Anchor;
 use bytes::Bytes;
 use record::{Batches, Header};
 use std::ops::Range;
-use types::{LeaderEpoch, Offset};
+use types::Offset;
 
 /// A checksum field with so many flipped bits still identifies its batch. One in eight million others is as close to it.
 const CRC_FLIPS_MAX: u32 = 2;
-
-/// Identifies a batch. Two logs that share it have the same history up to it.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Anchor {
-    pub offset: Offset,
-    pub epoch: LeaderEpoch,
-    pub crc: u32,
-}
-
-impl Anchor {
-    #[must_use]
-    pub fn of(header: &Header) -> Anchor {
-        Anchor { offset: header.base_offset, epoch: header.leader_epoch, crc: header.crc }
-    }
-}
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Hole {

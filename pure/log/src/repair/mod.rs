@@ -49,16 +49,19 @@ mod scrub;
 mod sizes;
 mod stored_epochs;
 mod survey;
-pub(crate) mod walk;
 
-pub use hole::{Anchor, Patch};
+pub use crate::segment::fingerprints::Anchor;
+pub use hole::Patch;
 pub use neighbors::Neighbors;
 pub use rewrite::Ending;
 pub use salvage::{Salvage, Salvaged, Wanted};
 pub use scrub::{Progress, Scrub, ScrubCursor, Scrubbed};
 pub use survey::Survey;
 
-use crate::{Error, Evidence, Recovery, SegmentList};
+use crate::error::Error;
+use crate::recovery::Recovery;
+use crate::recovery::summary::Evidence;
+use crate::segment::list::SegmentList;
 use types::LeaderEpoch;
 
 /// A step in the repair of a closed log.

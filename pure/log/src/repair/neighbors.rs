@@ -1,6 +1,7 @@
 //! Identifies the intact batches around a hole. A misdirected write can leave those of another log next to the damage that it causes.
 
-use super::Wanted;
+use crate::digest::fingerprint;
+use crate::repair::salvage::Wanted;
 use crate::segment::fingerprints::Fingerprint;
 use record::Header;
 use types::Offset;
@@ -43,7 +44,7 @@ pub(super) fn after(headers: &[Header], start: Offset) -> u32 {
 fn digest<'a>(side: impl Iterator<Item = &'a Header>) -> Option<u32> {
     let mut digest = 0_u32;
     for header in side.take(BATCHES_MAX) {
-        digest = digest.rotate_left(7) ^ crate::fingerprint(header)?;
+        digest = digest.rotate_left(7) ^ fingerprint(header)?;
         if !header.attributes.is_control() {
             return Some(digest);
         }

@@ -1,15 +1,21 @@
 //! Changes the files of a damaged log. Whatever it replaces or removes is quarantined first.
 
-use super::filler::Filler;
-use super::hole::Hole;
-use super::sizes::changed_sizes;
-use super::{Patch, Survey};
-use crate::discard::Permit;
-use crate::producers::{Producers, snapshot_files};
+use crate::discard::{Permit, Reason, Span};
+use crate::disk::{Disk, DiskFile, Open};
+use crate::error::Error;
+use crate::log::{Log, snapshot_files};
+use crate::names;
+use crate::producers::Producers;
+use crate::recovery::Recovery;
 use crate::recovery::audit::Audit;
-use crate::recovery::leftovers::{self, Contents};
+use crate::recovery::summary::Evidence;
+use crate::repair::filler::Filler;
+use crate::repair::hole::{Hole, Patch};
+use crate::repair::sizes::changed_sizes;
+use crate::repair::survey::Survey;
+use crate::segment::leftovers::{self, Contents};
+use crate::segment::list::SegmentList;
 use crate::segment::{rewritten, txn_index};
-use crate::{Disk, DiskFile, Error, Evidence, Log, Open, Reason, Recovery, SegmentList, Span, names};
 use record::Batches;
 use types::Offset;
 

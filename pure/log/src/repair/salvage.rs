@@ -1,12 +1,17 @@
 //! Reads intact batches for another replica's repair, straight from the files, so that a damaged replica can serve them too.
 
-use super::Anchor;
-use super::neighbors::{BATCHES_MAX, Neighbors};
-use super::walk::{Part, Place, Walk, reach};
+use crate::disk::dyn_disk::DynDisk;
+use crate::disk::{Disk, DiskFile, DiskResult, ErrorKind, Open};
 use crate::epochs::{Epochs, KnownEpochs};
-use crate::recovery::index_check;
+use crate::error::Error;
+use crate::log::Identity;
+use crate::repair::neighbors::{BATCHES_MAX, Neighbors};
+use crate::segment::fingerprints::Anchor;
 use crate::segment::index::{Entry, Index, OffsetEntry};
-use crate::{Disk, DiskFile, DiskResult, DynDisk, Error, ErrorKind, Identity, Open, SegmentList, checkpoint, names};
+use crate::segment::index_check;
+use crate::segment::list::SegmentList;
+use crate::segment::walk::{Part, Place, Walk, reach};
+use crate::{checkpoint, names};
 use bytes::Bytes;
 use record::Header;
 use std::ops::{ControlFlow, Range};

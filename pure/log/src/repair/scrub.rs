@@ -1,13 +1,17 @@
 //! Verifies an open log piece by piece: checksums, the order of offsets, leader epochs, digests, file sizes and transaction indexes.
 
-use super::walk::{Part, Place, Walk};
+use crate::disk::dyn_disk::DynDisk;
+use crate::disk::{DiskFile, Open};
 use crate::epochs::KnownEpochs;
+use crate::error::Error;
+use crate::log::Log;
+use crate::names;
 use crate::segment::damage::DamagedRange;
 use crate::segment::fingerprints::{FOREIGN, Head};
 use crate::segment::list::Digest;
+use crate::segment::walk::{Part, Place, Walk};
 use crate::segment::{PartitionDir, log_path, txn_index};
-use crate::state::Generation;
-use crate::{DiskFile, DynDisk, Error, Log, Open, names};
+use crate::state::durability::Generation;
 use std::sync::Arc;
 use types::Offset;
 

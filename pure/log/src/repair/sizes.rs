@@ -3,10 +3,10 @@
 //! Whole batches that are cut out of a compacted segment leave no damaged bytes, and look like one more gap. Only the size shows
 //! them, and it does not say where they were. Such a log cannot be patched, and is copied again.
 
-use super::Survey;
-use super::hole::Hole;
-use crate::SegmentList;
 use crate::recovery::audit::Audit;
+use crate::repair::hole::Hole;
+use crate::repair::survey::Survey;
+use crate::segment::list::SegmentList;
 use types::Offset;
 
 /// A sign that records are lost at unknown offsets.

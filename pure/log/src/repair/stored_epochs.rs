@@ -10,10 +10,11 @@
 //! | The summary contradicts the checkpoint | vouches for nothing | is judged by its neighbors |
 //! | They are newer than the summary | `has` a batch, which needs a second witness | is judged by its neighbors |
 
-use super::Anchor;
 use crate::epochs::{Epochs, KnownEpochs};
+use crate::recovery::Trust;
 use crate::recovery::audit::Audit;
-use crate::{Summary, Trust};
+use crate::recovery::summary::Summary;
+use crate::segment::fingerprints::Anchor;
 use record::Header;
 use std::ops::Range;
 use types::Offset;

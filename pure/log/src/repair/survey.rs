@@ -1,23 +1,26 @@
 //! Reads a closed log from end to end, and lists what is damaged or missing.
 
-use super::hole::{Anchor, Hole, Patch};
-use super::neighbors::{self, Neighbors};
-use super::offset_gap::{Fact, LogKind, Verdict};
-use super::stored_epochs::StoredEpochs;
-use super::walk::{Claimed, LOOKAHEAD, Part, Place, Walk, holds, reach};
-use super::{Salvaged, Wanted};
-use crate::epochs::{Epochs, KnownEpochs};
+use crate::disk::dyn_disk::DynFile;
+use crate::disk::{Disk, DiskFile, Open};
+use crate::epochs::{Epochs, KnownEpochs, unexpected_epoch};
+use crate::error::Error;
+use crate::names;
 use crate::recovery::audit::{self, Audit};
-use crate::recovery::leftovers::{self, Contents};
-use crate::recovery::symptoms;
+use crate::recovery::summary::{Evidence, Summary};
+use crate::recovery::{Recovery, Trust, symptoms};
+use crate::repair::hole::{Hole, Patch};
+use crate::repair::neighbors::{self, Neighbors};
+use crate::repair::offset_gap::{Fact, LogKind, Verdict};
+use crate::repair::salvage::{Salvaged, Wanted};
+use crate::repair::stored_epochs::StoredEpochs;
 use crate::segment::damage::Finding;
-use crate::segment::fingerprints::FOREIGN;
-use crate::segment::list::{CHANGED, Digest};
+use crate::segment::fingerprints::{Anchor, FOREIGN};
+use crate::segment::leftovers::{self, Contents};
+use crate::segment::legacy::has_legacy_messages;
+use crate::segment::list::{CHANGED, Digest, SegmentList};
 use crate::segment::scan::Found;
-use crate::segment::{gaps, log_path, order, rewritten};
-use crate::{
-    Disk, DiskFile, DynFile, Error, Evidence, Open, Recovery, SegmentList, Summary, Trust, has_legacy_messages, names,
-};
+use crate::segment::walk::{Claimed, LOOKAHEAD, Part, Place, Walk, holds, reach};
+use crate::segment::{gaps, log_path, rewritten};
 use record::Header;
 use std::ops::Range;
 use types::{LeaderEpoch, Offset};
@@ -438,10 +441,10 @@ impl Surveyor<'_> {
         let Header { base_offset, leader_epoch, .. } = found.header;
         if self.epoch_max.is_some_and(|max| leader_epoch > max) {
             types::mark!("epoch-above-that-of-the-partition");
-            return Some(order::unexpected_epoch(base_offset, leader_epoch));
+            return Some(unexpected_epoch(base_offset, leader_epoch));
         }
         if !self.audit.evidence.is_only_replica && self.is_epoch_outvoted(walk, &found.header, segment) {
-            return Some(order::unexpected_epoch(base_offset, leader_epoch));
+            return Some(unexpected_epoch(base_offset, leader_epoch));
         }
         let end = found.header.next_offset();
         let hole = self.open_hole(segment).map(|hole| (hole.bytes.clone(), hole.offsets.start));

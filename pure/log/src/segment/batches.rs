@@ -1,7 +1,9 @@
 //! Reads complete batches from a segment file and verifies their checksums.
 
+use crate::disk::DiskFile;
+use crate::disk::dyn_disk::DynFile;
+use crate::error::Error;
 use crate::segment::scan::Stop;
-use crate::{DiskFile, DynFile};
 use record::{Header, Invalid};
 use std::ops::Range;
 
@@ -79,4 +81,12 @@ impl<'a> BatchReader<'a> {
             false => Err(Stop::Bad { position: self.at, why: Invalid::Truncated { needed: bytes, found: read } }),
         }
     }
+}
+
+/// All bytes of the batch at `position`.
+pub(crate) fn read_batch(file: &DynFile, position: u32, header: &Header) -> Result<Vec<u8>, Error> {
+    let mut bytes = vec![0; header.size_bytes()];
+    let read = file.read_at(u64::from(position), &mut bytes)?;
+    bytes.truncate(read);
+    Ok(bytes)
 }

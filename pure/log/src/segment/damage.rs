@@ -6,15 +6,15 @@
 //! if offsets 6 and 8 to 24 are damaged, a flipped bit can move the batch at 7 to 23, and it is still in order. So the list also
 //! keeps the segment's [`Finding`], and the next inspection compares its own with that.
 
-use super::Segment;
-use super::list::Listed;
-use super::scan::{Found, Scan};
+use crate::digest::add_to_digest;
+use crate::disk::dyn_disk::DynFile;
 use crate::epochs::KnownEpochs;
-use crate::recovery::summary::add_to_digest;
-use crate::repair::walk::Walk;
-use crate::{DynFile, Error, Log};
+use crate::segment::Segment;
+use crate::segment::list::Listed;
+use crate::segment::scan::{Found, Scan};
+use crate::segment::walk::Walk;
 use std::ops::Range;
-use types::{ErrorCode, Offset};
+use types::Offset;
 
 #[derive(Debug)]
 pub(crate) struct Damage {
@@ -50,7 +50,7 @@ pub(crate) enum Finding {
 const NO_BYTES: [u32; 2] = [u32::MAX, 0];
 
 impl Finding {
-    /// That of a segment which is still damaged. `walk` starts a walk at the beginning of the segment.
+    /// Inspects a segment that is still damaged. `walk` starts a walk at the beginning of the segment.
     ///
     /// If one header has changed, the third sum has changed by as much as the second, times the hash of that batch's position. So
     /// the sums show which batch it is. If a walk rejects that one anyway, all others are known to be unchanged.
@@ -134,35 +134,5 @@ impl Segment {
     /// Where the run of intact batches at `position` ends.
     pub(crate) fn intact_end(&self, position: u32) -> u32 {
         self.damaged().iter().map(|range| range.bytes.start).find(|start| *start >= position).unwrap_or(self.bytes)
-    }
-}
-
-impl Log {
-    /// The retained offsets that cannot be read, in ascending order. Adjacent ranges are merged. In a compacted log the
-    /// deleted ones count too while their segment exists, because they keep it from being compacted.
-    #[must_use]
-    pub fn damaged_offsets(&self) -> Vec<Range<Offset>> {
-        let start = if self.config.cleanup.compact { Offset::ZERO } else { self.start };
-        let all = Vec::from_iter(self.damaged_within(start..self.end));
-        all.chunk_by(|it, next| it.end == next.start).map(|run| run[0].start..run[run.len() - 1].end).collect()
-    }
-
-    pub(crate) fn has_damaged_segment(&self) -> bool {
-        self.segments.iter().any(|segment| segment.damage.is_some())
-    }
-
-    pub(crate) fn damaged_within(&self, offsets: Range<Offset>) -> impl Iterator<Item = Range<Offset>> {
-        let Range { start, end } = offsets;
-        let segments = self.segments[self.segment_of(start)..].iter().take_while(move |segment| segment.base < end);
-        let ranges =
-            segments.flat_map(Segment::damaged).map(move |it| it.offsets.start.max(start)..it.offsets.end.min(end));
-        ranges.filter(|offsets| !offsets.is_empty())
-    }
-
-    /// Fails the request, but not the log, if any of these offsets is damaged.
-    pub(crate) fn check_readable(&self, offsets: Range<Offset>) -> Result<(), Error> {
-        let Some(Range { start, end }) = self.damaged_within(offsets).next() else { return Ok(()) };
-        let message = format!("offsets {start} to {} of {} are damaged", end.plus(-1), self.describe_segment(start));
-        Err(Error::refused(ErrorCode::CORRUPT_MESSAGE, message))
     }
 }

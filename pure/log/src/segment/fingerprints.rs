@@ -2,11 +2,14 @@
 //!
 //! Nothing else does: `partition.metadata` names only the topic, and a segment names neither topic nor partition.
 
+use crate::digest::fingerprint;
+use crate::disk::DiskFile;
+use crate::disk::dyn_disk::DynFile;
+use crate::error::Error;
 use crate::segment::scan::Found;
 use crate::segment::{PartitionDir, Segment};
-use crate::{DiskFile, DynFile, Error, Log};
 use record::{HEADER_BYTES, Header};
-use types::Offset;
+use types::{LeaderEpoch, Offset};
 
 pub(crate) const FOREIGN: &str = "the file has the records of another log";
 
@@ -23,10 +26,10 @@ impl Fingerprint {
     /// Unknown unless the batch holds `offset`.
     pub(crate) fn at(offset: Offset, header: &Header) -> Fingerprint {
         let holds = (header.base_offset..header.next_offset()).contains(&offset);
-        Fingerprint(crate::fingerprint(header).filter(|_| holds).unwrap_or(0))
+        Fingerprint(fingerprint(header).filter(|_| holds).unwrap_or(0))
     }
 
-    fn is_known(self) -> bool {
+    pub(crate) fn is_known(self) -> bool {
         self.0 != 0
     }
 
@@ -115,6 +118,21 @@ impl Head {
     }
 }
 
+/// Identifies a batch. Two logs that share it have the same history up to it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Anchor {
+    pub offset: Offset,
+    pub epoch: LeaderEpoch,
+    pub crc: u32,
+}
+
+impl Anchor {
+    #[must_use]
+    pub fn of(header: &Header) -> Anchor {
+        Anchor { offset: header.base_offset, epoch: header.leader_epoch, crc: header.crc }
+    }
+}
+
 impl Segment {
     /// Unknown if the file is unreadable, which the other checks report.
     pub(crate) fn fingerprint_at(&mut self, dir: PartitionDir<'_>, offset: Offset) -> Fingerprint {
@@ -127,16 +145,5 @@ impl Segment {
                 found.map(|found| Fingerprint::at(offset, &found.header)).unwrap_or_default()
             }
         }
-    }
-}
-
-impl Log {
-    /// Verifies a segment before any of its records is copied, because the copy would have a fingerprint of its own.
-    pub(crate) fn check_fingerprint(&mut self, at: usize) -> Result<(), Error> {
-        let (known, length) = (self.segments[at].head(), self.segments[at].bytes);
-        if known.first.is_known() && known.contradicts(&Head::read(known.base, &self.file(at)?, length)?) {
-            return Err(self.corrupt(at, 0, "it begins with other batches than those that were written".to_owned()));
-        }
-        Ok(())
     }
 }

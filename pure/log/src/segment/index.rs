@@ -1,7 +1,8 @@
 //! A segment's sparse offset index (8 bytes per entry) and time index (12 bytes), in Kafka's format. New entries are
 //! buffered and written periodically, so that an append touches only one file. Older entries are searched on disk.
 
-use crate::{DiskFile, DiskResult, DynFile};
+use crate::disk::dyn_disk::DynFile;
+use crate::disk::{DiskFile, DiskResult};
 use types::Timestamp;
 
 /// How many of the newest entries stay in memory after they are written.

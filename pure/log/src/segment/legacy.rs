@@ -1,6 +1,7 @@
 //! Recognizes message formats 0 and 1, which Kafka wrote before 0.11.
 
-use crate::{DiskFile, DiskResult, DynFile};
+use crate::disk::dyn_disk::DynFile;
+use crate::disk::{DiskFile, DiskResult};
 use record::Crc32;
 use std::ops::Range;
 

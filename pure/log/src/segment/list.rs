@@ -19,13 +19,11 @@
 //! The list also repeats the leader epochs that `leader-epoch-checkpoint` may lose in a power loss. Kafka fsyncs that file for each
 //! new epoch of each partition; here one write of `.vltava_state` makes them durable for the whole log directory.
 
-use super::Segment;
-use super::damage::Finding;
-use super::fingerprints::{Fingerprint, Head};
 use crate::checkpoint::{HEX_FIELD_BYTES, push_hex_field};
+use crate::digest::{add_to_digest, fingerprint};
 use crate::epochs::Epochs;
-use crate::recovery::summary::add_to_digest;
-use crate::{Error, Log};
+use crate::segment::damage::Finding;
+use crate::segment::fingerprints::{Fingerprint, Head};
 use record::Header;
 use types::{LeaderEpoch, Offset, Timestamp};
 
@@ -36,7 +34,7 @@ const FIELDS: usize = 12;
 /// Begins the word with a segment's `finding`.
 const FINDING: &str = "damaged";
 /// Bounds the size of a list. If `leader-epoch-checkpoint` also lacks an older epoch, recovery cannot use the listed ones.
-const UNSYNCED_EPOCHS_MAX: usize = 32;
+pub(crate) const UNSYNCED_EPOCHS_MAX: usize = 32;
 
 /// A digest of the batch headers in the first `bytes` of a segment. It covers the records through their CRCs, and also the base
 /// offsets, lengths and leader epochs, which the CRCs omit. Appends extend it, and a scrub completes one that has fallen behind.
@@ -55,7 +53,7 @@ impl Digest {
             let place = header.base_offset.0 ^ i64::from(self.bytes) << 32;
             let content = i64::from(header.leader_epoch.0) << 32 | i64::from(header.crc);
             let sum = self.value.wrapping_add(add_to_digest(0, &[place, content]) << 1);
-            self.value = sum | u32::from(crate::fingerprint(header).is_none());
+            self.value = sum | u32::from(fingerprint(header).is_none());
         }
     }
 
@@ -267,38 +265,6 @@ impl SegmentList {
     /// Whether a segment does not begin with the batches that it was written with.
     pub(crate) fn contradicts(&self, found: &Head) -> bool {
         self.get(found.base).is_some_and(|listed| listed.head.contradicts(found))
-    }
-}
-
-impl Log {
-    /// Reads no file.
-    #[must_use]
-    pub fn segment_list(&self) -> SegmentList {
-        let count = if self.end == Offset::ZERO { 0 } else { self.segments.len() };
-        let recent = &self.epochs.entries()[self.epochs.entries().len().saturating_sub(UNSYNCED_EPOCHS_MAX)..];
-        let unsynced = self.synced_offset()..self.end;
-        let epochs = Epochs::from_entries(recent.iter().copied().filter(|(_, start)| unsynced.contains(start)));
-        let high_watermark = epochs.latest().map_or(Offset::ZERO, |_| self.high_watermark);
-        SegmentList((0..count).map(|at| self.listed(at)).collect(), UnsyncedEpochs { epochs, high_watermark })
-    }
-
-    /// As `segment_list`, for a log that has failed. The next recovery inspects the segment that `error` names.
-    #[must_use]
-    pub fn segment_list_after(&self, error: &Error) -> SegmentList {
-        let (mut list, damaged) = (self.segment_list(), error.damaged_segment());
-        list.0.iter_mut().for_each(|listed| listed.is_suspect |= damaged == Some(listed.base));
-        list
-    }
-
-    pub(crate) fn listed(&self, at: usize) -> Listed {
-        let (segment, end) = (&self.segments[at], self.segment_end(at));
-        if let Some(damage) = &segment.damage {
-            let is_unreadable = damage.ranges.iter().any(|range| range.offsets.end > self.start);
-            return Listed { end, is_suspect: true, is_unreadable, ..damage.intact };
-        }
-        let Segment { base, bytes, digest, max_timestamp, aborted_digest, .. } = *segment;
-        let (bytes, head, aborted_digest) = (Some(bytes), segment.head(), Some(aborted_digest));
-        Listed { bytes, digest, head, max_timestamp, aborted_digest, ..Listed::unknown(base, end) }
     }
 }
 

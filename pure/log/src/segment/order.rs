@@ -18,7 +18,3 @@ pub(crate) fn confirms_epoch(neighbor: &Header, epoch: LeaderEpoch, epochs: &Epo
 pub(crate) fn misplaced(header: &Header) -> String {
     format!("the base offset {} of a batch is out of order", header.base_offset)
 }
-
-pub(crate) fn unexpected_epoch(offset: Offset, epoch: LeaderEpoch) -> String {
-    format!("the batch at offset {offset} has the unexpected leader epoch {epoch}")
-}

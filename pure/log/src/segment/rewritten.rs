@@ -4,11 +4,13 @@
 //! The next checkpoint lists the new file, but a crash can come first, and the checkpoint can fail on a full disk. So the rewrite
 //! leaves `OFFSET.vltava_rewritten`, and recovery removes that once it gets a list that describes the new file.
 
-use super::PartitionDir;
-use super::fingerprints::Head;
-use super::list::{Digest, Listed};
-use crate::recovery::leftovers::{self, Contents};
-use crate::{Disk, DiskFile, Error, Open, SegmentList, names};
+use crate::disk::{Disk, DiskFile, Open};
+use crate::error::Error;
+use crate::names;
+use crate::segment::PartitionDir;
+use crate::segment::fingerprints::Head;
+use crate::segment::leftovers::{self, Contents};
+use crate::segment::list::{Digest, Listed, SegmentList};
 use types::Offset;
 
 /// A marker has the log end offset and the segment's digest from the old list, and the new size.

@@ -1,7 +1,9 @@
 //! Walks the batch headers of a segment file without reading the bodies.
 
-use super::damage::DamagedRange;
-use crate::{DiskFile, DynFile, Error, FilePath};
+use crate::disk::dyn_disk::DynFile;
+use crate::disk::{DiskError, DiskFile, DiskResult};
+use crate::error::{Error, FilePath};
+use crate::segment::damage::DamagedRange;
 use record::{HEADER_BYTES, Header, Invalid};
 
 /// The read size for small batches.
@@ -25,7 +27,7 @@ impl Found {
 /// Why a scan stopped before the end.
 #[derive(Debug)]
 pub(crate) enum Stop {
-    Disk(crate::DiskError),
+    Disk(DiskError),
     /// No whole batch begins at this position.
     Bad {
         position: u32,
@@ -93,7 +95,7 @@ impl<'a> Scan<'a> {
     }
 
     /// Whether the end of the file, or a batch that continues its offsets, follows the batch that `next` has just returned.
-    pub(crate) fn confirms(&mut self, found: &Found) -> crate::DiskResult<bool> {
+    pub(crate) fn confirms(&mut self, found: &Found) -> DiskResult<bool> {
         let next = self.next();
         self.at = found.end();
         match next {
@@ -103,7 +105,7 @@ impl<'a> Scan<'a> {
         }
     }
 
-    fn fill(&mut self) -> crate::DiskResult<()> {
+    fn fill(&mut self) -> DiskResult<()> {
         let want = if self.last_bytes > HOP_BYTES { HEADER_BYTES } else { CHUNK_BYTES };
         self.buffer.resize(want.min((self.end - self.at) as usize), 0);
         let read = self.file.read_at(u64::from(self.at), &mut self.buffer)?;

@@ -1,21 +1,20 @@
 //! A segment's transaction index (`.txnindex`) in Kafka's format, and the lookup of aborted transactions for
 //! `read_committed` fetches.
 
-use crate::disk::if_exists;
+use crate::digest::add_to_digest;
+use crate::disk::dyn_disk::DynFile;
+use crate::disk::{Disk, DiskFile, Open, if_exists};
+use crate::error::Error;
+use crate::names;
 use crate::producers::{Completed, Producers};
-use crate::recovery::summary::add_to_digest;
-use crate::repair::walk::reach;
 use crate::segment::PartitionDir;
-use crate::{Disk, DiskFile, DynFile, Error, FileRange, Log, Open, names};
+use crate::segment::walk::reach;
 use types::{Offset, ProducerId};
 
 const VERSION: i16 = 0;
 const ENTRY_BYTES: usize = 34;
 const BLOCK_BYTES: usize = 120 * ENTRY_BYTES;
 const BYTES_MAX: usize = 256 << 20;
-/// How long fetches rely on a verification of a whole index.
-const VERIFIED_MS: u64 = 1_000;
-
 /// One aborted transaction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Aborted {
@@ -152,86 +151,8 @@ impl Completed {
     }
 }
 
-impl Log {
-    /// Adds a completed transaction to the active segment's transaction index, if it was aborted.
-    pub(crate) fn note_completed(&mut self, completed: &Completed) -> Result<(), Error> {
-        let Some(entry) = completed.aborted(&self.producers) else { return Ok(()) };
-        let active = self.segments.last_mut().expect("a log always has an active segment");
-        let path = names::path(&self.identity.folder, active.base, names::TXNINDEX);
-        let has_aborted = std::mem::replace(&mut active.has_aborted, true);
-        let file = self.disk.open(&path, Open::Create).inspect_err(|_| active.has_aborted = has_aborted)?;
-        let position = if has_aborted { file.length()? } else { 0 };
-        file.write_at(position, &[&entry.encode()]).map_err(|error| {
-            // Half an entry would make all of them unreadable.
-            match file.truncate(position) {
-                Ok(()) => error.into(),
-                Err(second) => Error::Failed(second),
-            }
-        })?;
-        active.aborted_digest = active.aborted_digest.wrapping_add(digest([&entry]));
-        Ok(())
-    }
-
-    /// The aborted transactions with records from `from` up to `upper`, for a `read_committed` fetch.
-    pub fn aborted(&self, from: Offset, upper: Offset) -> Result<Vec<(ProducerId, Offset)>, Error> {
-        Ok(self.aborted_ranges(from, upper)?.iter().map(|range| (range.producer_id, range.first_offset)).collect())
-    }
-
-    pub(crate) fn aborted_ranges(&self, from: Offset, upper: Offset) -> Result<Vec<AbortedRange>, Error> {
-        Ok(self.find_aborted(from, upper)?.0)
-    }
-
-    /// Also returns the last segment whose index it has read.
-    fn find_aborted(&self, from: Offset, upper: Offset) -> Result<(Vec<AbortedRange>, usize), Error> {
-        let mut out = Vec::new();
-        for (at, segment) in self.segments.iter().enumerate().skip(self.segment_of(from)) {
-            if !segment.has_aborted {
-                continue;
-            }
-            let index = IndexFile::open(Self::partition_dir(&self.disk, &self.identity), segment.base)?;
-            for block in index.first_block(from)?..index.blocks() {
-                for entry in index.block(block)? {
-                    let Aborted { producer_id, first_offset, last_offset, .. } = entry;
-                    let range = AbortedRange { producer_id, first_offset, last_offset };
-                    out.extend(range.overlaps(from, upper).then_some(range));
-                    // A follower of Kafka's computes the offset after appending a whole fetch, and overlooks the same
-                    // producer's later transactions in it. It can be trusted only up to the marker.
-                    if entry.last_stable_offset.min(entry.last_offset.next()) >= upper {
-                        return Ok((out, at));
-                    }
-                }
-            }
-        }
-        Ok((out, self.segments.len() - 1))
-    }
-
-    /// The aborted transactions that overlap `piece`, the result of a read at offset `from`.
-    pub fn aborted_in(&mut self, from: Offset, piece: &FileRange) -> Result<Vec<(ProducerId, Offset)>, Error> {
-        if self.is_remote(from) {
-            return self.cached_chunk(from)?.aborted_in(from, piece);
-        }
-        if !self.segments[self.segment_of(from)..].iter().any(|segment| segment.has_aborted) {
-            return Ok(Vec::new());
-        }
-        let upper = self.offset_after(from, piece)?;
-        let (ranges, last) = self.find_aborted(from, upper)?;
-        (self.segment_of(from)..=last).try_for_each(|at| self.verify_for_fetch(at))?;
-        Ok(ranges.iter().map(|range| (range.producer_id, range.first_offset)).collect())
-    }
-
-    /// The index has no checksum, and a reader that it makes skip committed records does not return to them.
-    fn verify_for_fetch(&mut self, at: usize) -> Result<(), Error> {
-        let (now, segment) = (self.used_at(), &mut self.segments[at]);
-        if segment.has_aborted && segment.aborted_verified_at.is_none_or(|at| now.ms_since(at) >= VERIFIED_MS) {
-            read_verified(Self::partition_dir(&self.disk, &self.identity), segment.base, segment.aborted_digest)?;
-            segment.aborted_verified_at = Some(now);
-        }
-        Ok(())
-    }
-}
-
 /// A `.txnindex` that is read in blocks, so that a fetch does not pay for the whole file.
-struct IndexFile<'a> {
+pub(crate) struct IndexFile<'a> {
     dir: PartitionDir<'a>,
     base: Offset,
     file: DynFile,
@@ -239,7 +160,7 @@ struct IndexFile<'a> {
 }
 
 impl<'a> IndexFile<'a> {
-    fn open(dir: PartitionDir<'a>, base: Offset) -> Result<IndexFile<'a>, Error> {
+    pub(crate) fn open(dir: PartitionDir<'a>, base: Offset) -> Result<IndexFile<'a>, Error> {
         let file = dir.open(base, names::TXNINDEX, Open::Read)?;
         let bytes = file.length()?;
         if bytes > BYTES_MAX as u64 {
@@ -249,11 +170,11 @@ impl<'a> IndexFile<'a> {
         Ok(IndexFile { dir, base, file, bytes })
     }
 
-    fn blocks(&self) -> u64 {
+    pub(crate) fn blocks(&self) -> u64 {
         self.bytes.div_ceil(BLOCK_BYTES as u64)
     }
 
-    fn block(&self, number: u64) -> Result<Vec<Aborted>, Error> {
+    pub(crate) fn block(&self, number: u64) -> Result<Vec<Aborted>, Error> {
         let mut buffer = [0; BLOCK_BYTES];
         let start = number * BLOCK_BYTES as u64;
         let read = self.file.read_at(start, &mut buffer)?;
@@ -268,7 +189,7 @@ impl<'a> IndexFile<'a> {
     }
 
     /// The first block that can list a marker at or after `from`.
-    fn first_block(&self, from: Offset) -> Result<u64, Error> {
+    pub(crate) fn first_block(&self, from: Offset) -> Result<u64, Error> {
         let (mut low, mut high) = (0, self.blocks().saturating_sub(1));
         while low < high {
             let middle = low + (high - low) / 2;

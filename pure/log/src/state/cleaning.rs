@@ -1,11 +1,29 @@
 //! How far a log is compacted, and whether a compaction may start.
 
-use super::Generation;
-use crate::cleaner::Cleaned;
+use crate::segment::Segment;
+use crate::state::durability::Generation;
 use types::{Instant, Offset};
 
 /// The backoff after a failed compaction.
 const BACKOFF_MS: u64 = 15_000;
+
+/// Cleaned segments that are ready to replace their sources.
+#[derive(Debug, Default)]
+pub struct Cleaned {
+    pub(crate) groups: Vec<Group>,
+    pub(crate) cleaned_to: Offset,
+    pub(crate) purged_to: Offset,
+    /// Above `cleaned_to` if the keys did not fit into the map.
+    pub(crate) goal: Offset,
+}
+
+/// One new segment.
+#[derive(Debug)]
+pub(crate) struct Group {
+    pub sources: Vec<Offset>,
+    /// Its file is not open.
+    pub segment: Segment,
+}
 
 #[derive(Debug)]
 enum Phase {

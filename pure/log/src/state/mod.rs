@@ -1,19 +1,12 @@
-//! The parts of a log's state. Each has private fields and does no I/O.
+//! The parts of a log's state. None of them does I/O.
 
-mod cleaning;
-mod deletions;
-mod durability;
-pub(crate) mod on_demand;
-mod open_files;
-mod producer_schedule;
-mod tail_cache;
-mod verification;
-
-pub(crate) use cleaning::Cleaning;
-pub(crate) use deletions::Deletions;
-pub(crate) use durability::Durability;
-pub use durability::Generation;
-pub(crate) use open_files::OpenFiles;
-pub(crate) use producer_schedule::{Frozen, ProducerSchedule};
-pub(crate) use tail_cache::TailCache;
-pub(crate) use verification::Verification;
+pub(crate) mod arrivals;
+pub(crate) mod cleaning;
+pub(crate) mod deletions;
+pub(crate) mod durability;
+pub(crate) mod gate;
+pub(crate) mod open_files;
+pub(crate) mod producer_schedule;
+pub(crate) mod remote;
+pub(crate) mod tail_cache;
+pub(crate) mod verification;

@@ -1,21 +1,15 @@
 //! Leader appends: validates producer state, assigns offsets, rolls the segment if needed and writes once.
 
+use crate::config::Origin;
+use crate::discard::{Reason, Span};
+use crate::disk::dyn_disk::DynFile;
+use crate::disk::{Disk, DiskError, DiskFile, ErrorKind, Open};
+use crate::error::Error;
+use crate::log::{Incoming, Log};
 use crate::producers::{Verdict, read_marker};
-use crate::{Disk, DiskError, DiskFile, DynFile, Error, ErrorKind, Log, Open, Reason, Span};
 use record::{Batch, EndTransaction, Header};
 use std::hash::Hasher;
 use types::{ErrorCode, LeaderEpoch, Now, Offset, Timestamp};
-
-/// The source of the batches, which determines how they are validated.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Origin {
-    /// A producer: sequences and epochs are checked.
-    Client,
-    /// A group or transaction coordinator: its batches have no sequences, and its markers end transactions.
-    Coordinator,
-    /// The metadata log.
-    Controller,
-}
 
 /// The result of an append.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -26,16 +20,6 @@ pub struct Appended {
     pub duplicate: bool,
     /// The largest timestamp of the batches, which is the append time with `LogAppendTime`.
     pub max_timestamp: Timestamp,
-}
-
-/// The properties of a pending write that determine whether to roll the segment.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Incoming {
-    /// The largest timestamp.
-    pub newest: Timestamp,
-    pub bytes: u32,
-    /// The offset after the last record.
-    pub next: Offset,
 }
 
 /// Offsets of one segment are stored relative to its base in 31 bits.

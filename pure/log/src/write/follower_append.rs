@@ -1,8 +1,11 @@
 //! Follower appends. Batches keep their bytes, offsets and epochs, so that the log is identical to the leader's.
 
+use crate::discard::{Reason, Span};
+use crate::error::Error;
+use crate::log::{Incoming, Log};
 use crate::producers::read_marker;
-use crate::write::append::{Incoming, RELATIVE_MAX};
-use crate::{Arrival, Error, Log, Reason, Span};
+use crate::state::arrivals::Arrival;
+use crate::write::append::RELATIVE_MAX;
 use record::{Batches, Header, Invalid};
 use std::ops::Range;
 use types::{ErrorCode, LeaderEpoch, Now, Offset, Timestamp};

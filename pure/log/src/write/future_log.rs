@@ -1,7 +1,10 @@
 //! The future log of a replica that is moving between log directories. It tracks the current log and then replaces it.
 
+use crate::discard::resume::Resume;
+use crate::discard::{Reason, Span};
+use crate::error::Error;
+use crate::log::Log;
 use crate::producers::producer_snapshot;
-use crate::{Error, Log, Reason, Resume, Span};
 use types::Now;
 
 impl Log {

@@ -1,10 +1,14 @@
 //! Flushing: collects the files and directories that need an fsync into a job.
 
 use crate::arrivals::file::Unwritten;
-use crate::disk::if_exists;
-use crate::producers::snapshot_files::Staged;
-use crate::state::{Frozen, Generation};
-use crate::{Disk, DiskError, DiskFile, DynDisk, DynFile, Error, ErrorKind, Log, Open, names};
+use crate::disk::dyn_disk::{DynDisk, DynFile};
+use crate::disk::{Disk, DiskError, DiskFile, ErrorKind, Open, if_exists};
+use crate::error::Error;
+use crate::log::Log;
+use crate::log::snapshot_files::Staged;
+use crate::names;
+use crate::state::durability::Generation;
+use crate::state::producer_schedule::Frozen;
 use std::sync::Arc;
 use types::Offset;
 

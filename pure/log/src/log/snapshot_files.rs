@@ -8,11 +8,14 @@
 //! written only after at least as many bytes of records, so a crash replays about that much. With many producers, a
 //! small `segment.bytes` is therefore expensive.
 
-use crate::disk::if_exists;
+use crate::disk::dyn_disk::DynDisk;
+use crate::disk::{Disk, DiskError, DiskFile, ErrorKind, Open, if_exists};
+use crate::error::Error;
+use crate::log::Log;
+use crate::names;
 use crate::producers::{Producers, producer_snapshot};
 use crate::segment::PartitionDir;
-use crate::state::Frozen;
-use crate::{Disk, DiskError, DiskFile, DynDisk, Error, ErrorKind, Log, Open, names};
+use crate::state::producer_schedule::Frozen;
 use std::sync::Arc;
 use types::Offset;
 

@@ -1,9 +1,11 @@
 //! Loads a segment's index files for recovery and checks that they fit the segment.
 
-use crate::disk::if_exists;
+use crate::disk::dyn_disk::{DynDisk, DynFile};
+use crate::disk::{Disk, DiskFile, DiskResult, Open, if_exists};
+use crate::error::Error;
+use crate::names;
 use crate::segment::index::{Entry, Index, OffsetEntry, TimeEntry};
 use crate::segment::{PartitionDir, Segment};
-use crate::{Disk, DiskFile, DiskResult, DynDisk, DynFile, Error, Open, names};
 use record::HEADER_BYTES;
 use types::{Offset, Timestamp};
 

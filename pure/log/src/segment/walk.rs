@@ -7,12 +7,13 @@
 //! | A base offset or leader epoch does not fit the neighbors or the epoch checkpoint | that batch, or both if either may be wrong |
 //! | Every batch passes, but their digest is not the listed one | the whole segment |
 
-use crate::epochs::{Epochs, KnownEpochs};
+use crate::disk::DiskFile;
+use crate::disk::dyn_disk::DynFile;
+use crate::epochs::{Epochs, KnownEpochs, unexpected_epoch};
 use crate::segment::fingerprints::Head;
 use crate::segment::list::Digest;
 use crate::segment::order;
 use crate::segment::scan::Found;
-use crate::{DiskFile, DynFile};
 use record::{HEADER_BYTES, Header};
 use std::collections::VecDeque;
 use std::ops::Range;
@@ -312,7 +313,7 @@ impl<'a> Walk<'a> {
         }
         // No checkpoint lists such an epoch, so nothing else may contradict it.
         if epoch < LeaderEpoch::NONE {
-            return Err((found.end(), order::unexpected_epoch(header.base_offset, epoch)));
+            return Err((found.end(), unexpected_epoch(header.base_offset, epoch)));
         }
         let next = self.header_at(found.end()).ok();
         let overlaps = |next: &Found| (after..header.next_offset()).contains(&next.header.base_offset);
@@ -329,7 +330,7 @@ impl<'a> Walk<'a> {
         let is_unchecked = found.position == 0 && self.epochs.at(header.base_offset).is_none();
         if let Some(next) = next.filter(|it| is_unchecked && (LeaderEpoch(0)..epoch).contains(&it.header.leader_epoch))
         {
-            return Err((next.end(), order::unexpected_epoch(header.base_offset, epoch)));
+            return Err((next.end(), unexpected_epoch(header.base_offset, epoch)));
         }
         let confirms = |next: &Header| order::confirms_epoch(next, epoch, self.epochs);
         let neighbors = next
@@ -337,7 +338,7 @@ impl<'a> Walk<'a> {
             .map(|next| self.place.epoch..=next.header.leader_epoch);
         let is_out_of_order = neighbors.is_some_and(|neighbors| !neighbors.is_empty() && !neighbors.contains(&epoch));
         if is_out_of_order || is_unexpected && !next.is_some_and(|next| confirms(&next.header)) {
-            return Err((found.end(), order::unexpected_epoch(header.base_offset, epoch)));
+            return Err((found.end(), unexpected_epoch(header.base_offset, epoch)));
         }
         Ok(())
     }

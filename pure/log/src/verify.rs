@@ -1,11 +1,15 @@
 //! Verifies the checksums of unflushed data in the background. The page cache survives a process crash, so the log can
 //! open without scanning that data first.
 
-use crate::disk::if_exists;
+use crate::disk::dyn_disk::DynDisk;
+use crate::disk::{Disk, DiskFile, Open, if_exists};
+use crate::error::Error;
+use crate::log::{Identity, Log};
+use crate::names;
 use crate::segment::batches::BatchReader;
 use crate::segment::{PartitionDir, log_path};
-use crate::state::{Generation, Verification};
-use crate::{Disk, DiskFile, DynDisk, Error, Identity, Log, Open, names};
+use crate::state::durability::Generation;
+use crate::state::verification::Verification;
 use std::ops::Range;
 use types::Offset;
 

@@ -1,8 +1,10 @@
 //! Cleans up a partition directory after a crash: removes temporary files and completes interrupted segment swaps.
 
+use crate::disk::{Disk, DiskFile, Open};
+use crate::error::Error;
+use crate::names;
 use crate::segment::PartitionDir;
 use crate::segment::scan::Scan;
-use crate::{Disk, DiskFile, Error, Open, names};
 use std::collections::BTreeSet;
 use types::Offset;
 

@@ -1,8 +1,12 @@
 //! A cached chunk of remote records: whole batches in a temporary file.
 
-use crate::read::timestamps::read_batch;
+use crate::disk::dyn_disk::DynFile;
+use crate::disk::{DiskFile, DiskResult};
+use crate::error::Error;
+use crate::range::{Dated, FileRange, Range};
+use crate::segment::batches::read_batch;
 use crate::segment::scan::{Found, Scan};
-use crate::{AbortedRange, Dated, DiskFile, DiskResult, DynFile, Error, FileRange, Range};
+use crate::segment::txn_index::AbortedRange;
 use types::{Offset, ProducerId, Timestamp};
 
 /// The distance between the entries of a chunk's index.

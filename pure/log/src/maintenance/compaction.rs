@@ -1,10 +1,16 @@
 //! Schedules compaction, selects its segments and swaps in the cleaned ones.
 
-use crate::cleaner::{CleanJob, Cleaned, Compaction, Group, Source};
-use crate::discard::Permit;
+use crate::cleaner::passes::Compaction;
+use crate::cleaner::{CleanJob, Source};
+use crate::discard::{Permit, Reason, Span};
+use crate::disk::Disk;
+use crate::error::Error;
+use crate::job::{Job, JobDone, RemoveJob};
+use crate::log::Log;
 use crate::maintenance::older_than;
+use crate::names;
 use crate::segment::Segment;
-use crate::{Disk, Error, Job, JobDone, Log, Reason, RemoveJob, Span, names};
+use crate::state::cleaning::{Cleaned, Group};
 use types::{Instant, LeaderEpoch, Now, Offset, Timestamp};
 
 /// The segment files that compaction rewrites.

@@ -1,4 +1,4 @@
-//! A bounded step function from offsets to arrival times.
+//! The arrival times of late records, as a bounded step function of the offset, and whether they are persisted.
 
 use std::ops::Range;
 use types::{Offset, Timestamp};
@@ -17,7 +17,7 @@ pub struct Arrivals {
 }
 
 impl Arrivals {
-    pub(super) const EMPTY: Arrivals = Arrivals { steps: Vec::new(), end: Offset::ZERO };
+    pub(crate) const EMPTY: Arrivals = Arrivals { steps: Vec::new(), end: Offset::ZERO };
     /// Beyond it, steps are merged. Under a steady flow of late records, that retains them up to about 2% longer.
     pub const STEPS_MAX: usize = 128;
 
@@ -101,6 +101,39 @@ impl Arrivals {
         self.steps.truncate(self.steps.partition_point(|(offset, _)| *offset < end));
         self.end = if self.steps.is_empty() { Offset::ZERO } else { self.end.min(end) };
         self.steps.len() < count
+    }
+}
+
+#[derive(Debug)]
+pub(crate) struct ArrivalState {
+    pub table: Arrivals,
+    /// Up to this time, old records without a step were copied from another log, and did not arrive here.
+    pub copied_until: Timestamp,
+    /// Changes with whatever the file must have.
+    pub version: u32,
+    pub written: Option<u32>,
+    /// The last write of the file has failed.
+    pub has_failed: bool,
+}
+
+impl Default for ArrivalState {
+    fn default() -> ArrivalState {
+        ArrivalState::EMPTY
+    }
+}
+
+impl ArrivalState {
+    pub(crate) const EMPTY: ArrivalState = ArrivalState {
+        table: Arrivals::EMPTY,
+        copied_until: Timestamp::NONE,
+        version: 0,
+        written: Some(0),
+        has_failed: false,
+    };
+
+    /// Writes of old records up to this time are accounted for.
+    pub(crate) fn known_until(&self) -> Timestamp {
+        self.table.steps().last().map_or(self.copied_until, |(_, time)| self.copied_until.max(*time))
     }
 }
 

@@ -1,8 +1,10 @@
 //! Examines the bytes of a segment that follow its last valid batch.
 
-use crate::read::timestamps::read_batch;
+use crate::disk::DiskFile;
+use crate::disk::dyn_disk::DynFile;
+use crate::error::Error;
+use crate::segment::batches::read_batch;
 use crate::segment::scan::{Scan, Stop};
-use crate::{DiskFile, DynFile, Error};
 use record::{HEADER_BYTES, Header};
 use types::Offset;
 

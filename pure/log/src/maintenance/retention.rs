@@ -1,10 +1,13 @@
 //! Retention: deletes the oldest segments by age, size and log start offset, and by local retention once they are uploaded.
 //! Age counts from the later of timestamp and [arrival](crate::arrivals).
 
-use crate::discard::Permit;
-use crate::disk::if_exists;
+use crate::discard::{Permit, Reason, Span};
+use crate::disk::{Disk, Open, if_exists};
+use crate::error::Error;
+use crate::job::{Job, RemoveJob};
+use crate::log::Log;
 use crate::maintenance::older_than;
-use crate::{Disk, Error, Job, Log, Open, Reason, RemoveJob, Span, names};
+use crate::names;
 use types::{Instant, Now, Offset, Timestamp};
 
 /// The time from which the age of the segment at an index counts.

@@ -1,8 +1,14 @@
 //! Periodic log maintenance: writes indexes and producer snapshots, starts retention and compaction, and closes idle
 //! files.
 
-use crate::state::TailCache;
-use crate::{Disk, Error, Job, JobDone, Log};
+mod compaction;
+mod retention;
+
+use crate::disk::Disk;
+use crate::error::Error;
+use crate::job::{Job, JobDone};
+use crate::log::Log;
+use crate::state::tail_cache::TailCache;
 use types::{Instant, Now, Timestamp};
 
 /// Index entries are written when this many are buffered, or when the log is idle.

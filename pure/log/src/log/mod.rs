@@ -1,15 +1,29 @@
 //! The state of one partition's log: segments, start and end offsets, producers and leader epochs. The replica calls it
 //! on the shard's thread; blocking work is returned as a `Job`.
 
-use crate::arrivals::ArrivalState;
-use crate::discard::Gate;
+mod aborted;
+mod segments;
+pub(crate) mod snapshot_files;
+
+use crate::config::Config;
+use crate::disk::dyn_disk::{DynDisk, DynFile};
+use crate::disk::{Disk, Open};
 use crate::epochs::{Epochs, KnownEpochs};
-use crate::producers::{Admission, Producers};
-use crate::remote::RemoteState;
-use crate::repair::Anchor;
+use crate::error::{Error, FilePath};
+use crate::producers::{Admission, Producer, Producers};
+use crate::segment::fingerprints::Anchor;
 use crate::segment::{PartitionDir, Segment};
-use crate::state::{Cleaning, Deletions, Durability, OpenFiles, ProducerSchedule, TailCache, Verification};
-use crate::{Config, Disk, DynDisk, DynFile, Error, FilePath, Open, checkpoint, names};
+use crate::state::arrivals::ArrivalState;
+use crate::state::cleaning::Cleaning;
+use crate::state::deletions::Deletions;
+use crate::state::durability::Durability;
+use crate::state::gate::Gate;
+use crate::state::open_files::OpenFiles;
+use crate::state::producer_schedule::ProducerSchedule;
+use crate::state::remote::RemoteState;
+use crate::state::tail_cache::TailCache;
+use crate::state::verification::Verification;
+use crate::{checkpoint, names};
 use std::sync::Arc;
 use types::{LeaderEpoch, Now, Offset, Timestamp, Uuid};
 
@@ -19,6 +33,27 @@ pub struct Identity {
     /// Relative to the log directory: the topic's name, a dash and the partition's number.
     pub folder: Arc<str>,
     pub topic: Uuid,
+}
+
+/// The properties of a pending write that determine whether to roll the segment.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Incoming {
+    /// The largest timestamp.
+    pub newest: Timestamp,
+    pub bytes: u32,
+    /// The offset after the last record.
+    pub next: Offset,
+}
+
+/// The findings of recovery, for the broker's log.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Report {
+    pub segments: usize,
+    pub scanned_bytes: u64,
+    /// Bytes of a torn or corrupt tail that were cut off.
+    pub cut_bytes: u64,
+    /// Messages for the operator, one line each.
+    pub notes: Vec<String>,
 }
 
 pub struct Log {
@@ -185,12 +220,12 @@ impl Log {
     }
 
     /// The producer state, for DescribeProducers.
-    pub fn producers(&self) -> impl Iterator<Item = (types::ProducerId, &crate::Producer)> {
+    pub fn producers(&self) -> impl Iterator<Item = (types::ProducerId, &Producer)> {
         self.producers.iter()
     }
 
     #[must_use]
-    pub fn producer(&self, id: types::ProducerId) -> Option<&crate::Producer> {
+    pub fn producer(&self, id: types::ProducerId) -> Option<&Producer> {
         self.producers.table().get(id)
     }
 
