@@ -54,6 +54,8 @@ pub enum Output {
     Resigned { epoch: LeaderEpoch },
     /// A message for the operator.
     Note(String),
+    /// A message that needs the operator's attention.
+    Warning(String),
     /// The log can no longer be used.
     Fatal { reason: String },
 }

@@ -54,7 +54,7 @@ pub use message::{
     SnapshotId, UpdateVoter, Vote, VoteResponse,
 };
 pub use offline::{Stored, begin_at, begin_with, read_at_rest, read_stored, remove};
-pub use older_copy::{OLDER_COPY, ProgressReport};
+pub use older_copy::ProgressReport;
 pub use quorum::{CATCHING_UP, Quorum};
 pub use repair::{force_voter, recorded_listener, rename_listener, voter_ids};
 pub use salvage::{Salvage, SalvageConfig};

@@ -17,9 +17,6 @@ use bytes::{Buf, Bytes};
 use std::collections::BTreeSet;
 use types::{ErrorCode, NodeId, Offset};
 
-/// A note with this text needs the operator's attention.
-pub const OLDER_COPY: &str = "runs on an older copy of its directory";
-
 #[derive(Debug, PartialEq, Eq)]
 pub struct ProgressReport {
     is_older_copy: bool,
@@ -91,9 +88,9 @@ impl Quorum {
             if !is_older_copy && end >= copies.acknowledged.of(key) {
                 copies.nodes.remove(&key.id);
             } else if copies.nodes.insert(key.id) {
-                self.push(Output::Note(format!(
-                    "voter {} {OLDER_COPY}, so its vote counts only if all voters are running. If one is \
-                     lost for good, run `vltava cluster recover` on the most recent voter",
+                self.push(Output::Warning(format!(
+                    "voter {} runs on an older copy of its directory, so its vote counts only if all voters are \
+                     running. If one is lost for good, run `vltava cluster recover` on the most recent voter",
                     key.id
                 )));
             }
@@ -111,10 +108,11 @@ impl Quorum {
         if end < acknowledged && self.standing == Standing::Complete && self.older_copies.nodes.insert(self.config.node)
         {
             self.older_copies.is_unreported = true;
-            self.push(Output::Note(format!(
-                "this node {OLDER_COPY}: its metadata log ends at offset {end}, but it had acknowledged \
-                 offset {acknowledged}. Its vote and its replicas are not trusted until they have caught up. Partitions without another \
-                 replica have lost the records since that copy, and stay offline until an unclean election"
+            self.push(Output::Warning(format!(
+                "this node runs on an older copy of its directory: its metadata log ends at offset {end}, but it had \
+                 acknowledged offset {acknowledged}. Its vote and its replicas are not trusted until they have caught up. \
+                 Partitions without another replica have lost the records since that copy, and stay offline until an \
+                 unclean election"
             )));
         }
     }

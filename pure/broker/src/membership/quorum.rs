@@ -210,10 +210,8 @@ impl Membership {
                 self.tick_lifecycle(context);
             }
             QuorumOutput::Resigned { epoch } => self.resign(context, epoch),
-            QuorumOutput::Note(text) => {
-                let level = if text.contains(quorum::OLDER_COPY) { Level::Warn } else { Level::Info };
-                context.log(level, format!("metadata quorum: {text}"));
-            }
+            QuorumOutput::Note(text) => context.log(Level::Info, format!("metadata quorum: {text}")),
+            QuorumOutput::Warning(text) => context.log(Level::Warn, format!("metadata quorum: {text}")),
             QuorumOutput::Fatal { reason } => context.out.push(Output::Fatal { reason }),
         }
     }

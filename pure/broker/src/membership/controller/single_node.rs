@@ -40,7 +40,7 @@ impl ControllerHost {
                         }
                     }
                     quorum::Output::BecameLeader { epoch } => self.activate(now, given, epoch),
-                    quorum::Output::Note(note) => notes.push(note),
+                    quorum::Output::Note(note) | quorum::Output::Warning(note) => notes.push(note),
                     quorum::Output::Fatal { reason } => return Err(reason),
                     // A single voter has no peers, and its leadership is announced when it starts serving.
                     quorum::Output::Send { .. }

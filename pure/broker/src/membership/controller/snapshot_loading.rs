@@ -57,6 +57,7 @@ impl Postponed {
             | Output::Job(_)
             | Output::Leader(_)
             | Output::Note(_)
+            | Output::Warning(_)
             | Output::Fatal { .. } => return Some(output),
         }
         self.outputs.push(output);

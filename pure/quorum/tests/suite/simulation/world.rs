@@ -354,7 +354,7 @@ impl World {
             Output::Resigned { epoch } => {
                 self.pending.retain(|pending| pending.incarnation != incarnation || pending.epoch != epoch);
             }
-            Output::Note(_) => {}
+            Output::Note(_) | Output::Warning(_) => {}
             Output::Fatal { reason } => panic!("node {id}: {reason}"),
         }
     }
