@@ -9,7 +9,7 @@
 
 use manifest::{Allowance, Caller, Cluster, Manifest, Options, Risk};
 use operations::error::OperationError;
-use operations::schemas::{LocalFuture, RegistryClient, Request, Response, Transport};
+use operations::schemas::{LocalFuture, RegistryClient, Request, Response, Transport, TransportError};
 use operations::text::{listed, some};
 use registry::{Action, AuditEvent, Registry, Resource};
 use server::StartupTask;
@@ -125,7 +125,7 @@ impl Transport for InProcess {
         "this broker".to_owned()
     }
 
-    fn send(&self, request: Request) -> LocalFuture<'_, Result<Response, String>> {
+    fn send(&self, request: Request) -> LocalFuture<'_, Result<Response, TransportError>> {
         Box::pin(async { Ok(self.0.call(request, Arc::new(ThisNode)).await) })
     }
 }

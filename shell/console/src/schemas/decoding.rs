@@ -103,7 +103,7 @@ fn is_number(part: Part, record: &ConsumedRecord, is_unknown: bool) -> bool {
 mod tests {
     use super::*;
     use crate::LocalFuture;
-    use operations::schemas::{Request, Response, Transport};
+    use operations::schemas::{Request, Response, Transport, TransportError};
     use vltava_client::{LeaderEpoch, Offset, Timestamp, TimestampType};
 
     struct EmptyRegistry;
@@ -113,7 +113,7 @@ mod tests {
             "the test".to_owned()
         }
 
-        fn send(&self, _: Request) -> LocalFuture<'_, Result<Response, String>> {
+        fn send(&self, _: Request) -> LocalFuture<'_, Result<Response, TransportError>> {
             let mut response = Response::new(r#"{"error_code":40403,"message":"Schema not found"}"#.into());
             *response.status_mut() = axum::http::StatusCode::NOT_FOUND;
             Box::pin(async { Ok(response) })

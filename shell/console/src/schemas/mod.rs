@@ -23,7 +23,7 @@ pub fn failed(doing: String) -> impl Fn(Error) -> ApiError {
             Error::Invalid(_) | Error::Refused { status: 400 | 413 | 422, .. } => ApiError::invalid(converted.message),
             Error::Refused { status: 429, .. } => ApiError::busy(converted.message),
             Error::Refused { status: 500.., .. } => ApiError::unavailable(converted.message),
-            Error::Refused { .. } | Error::Unreachable(_) => converted,
+            Error::Refused { .. } | Error::Unreachable(_) | Error::TooLarge(_) => converted,
         }
     }
 }

@@ -3,7 +3,9 @@
 use crate::call::Call;
 use crate::options::{LocalFuture, LocalRegistry, Registry};
 use axum::http::{HeaderValue, Method, header};
-use operations::schemas::{HttpTransport, RegistryClient, Request, Response, Transport, authorization_header};
+use operations::schemas::{
+    HttpTransport, RegistryClient, Request, Response, Transport, TransportError, authorization_header,
+};
 use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
@@ -48,12 +50,12 @@ impl Transport for InProcess {
         "this broker".to_owned()
     }
 
-    fn send(&self, mut request: Request) -> LocalFuture<'_, Result<Response, String>> {
+    fn send(&self, mut request: Request) -> LocalFuture<'_, Result<Response, TransportError>> {
         request.headers_mut().extend(self.authorization.clone().map(|value| (header::AUTHORIZATION, value)));
         let limit = if request.method() == Method::GET { READ_TIMEOUT } else { Duration::MAX };
         Box::pin(async move {
             let response = timeout(limit, self.registry.handle(request, self.peer)).await;
-            response.map_err(|_| format!("no response within {} s", limit.as_secs()))
+            response.map_err(|_| format!("no response within {} s", limit.as_secs()).into())
         })
     }
 }

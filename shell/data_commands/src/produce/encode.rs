@@ -142,7 +142,7 @@ impl RecordEncoder {
         for (part, given) in [(Part::Key, key), (Part::Value, value)] {
             self.encode(&mut record, part, given).await.map_err(|error| match error {
                 Error::Invalid(why) => CliError::usage(printable(&format!("{}: {why}", part.name()))),
-                Error::Refused { .. } | Error::Unreachable(_) => error.during(part.name()),
+                Error::Refused { .. } | Error::Unreachable(_) | Error::TooLarge(_) => error.during(part.name()),
             })?;
         }
         Ok(record)

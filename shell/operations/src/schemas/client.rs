@@ -210,9 +210,10 @@ impl RegistryClient {
         }
         let request = request.body(body.map(|body| body.to_string().into()).unwrap_or_default());
         let request = request.map_err(|error| Error::Invalid(format!("invalid request: {error}")))?;
-        let response = self.transport.send(request).await;
-        response
-            .map_err(|why| Error::Unreachable(format!("cannot reach the schema registry at {}: {why}", self.name())))
+        self.transport.send(request).await.map_err(|error| {
+            let message = format!("cannot reach the schema registry at {}: {}", self.name(), error.why);
+            if error.is_too_large { Error::TooLarge(message) } else { Error::Unreachable(message) }
+        })
     }
 
     /// A body in another form is not quoted: a proxy's error page may repeat the request's headers.

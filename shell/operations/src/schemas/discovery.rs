@@ -125,7 +125,7 @@ impl Search<'_> {
             Err(error @ Error::Refused { status: 401 | 403, .. }) => {
                 return Err(error.during(&format!("connecting to the schema registry at {url}")));
             }
-            Err(error @ Error::Unreachable(_)) => problems.push(error.to_string()),
+            Err(error @ (Error::Unreachable(_) | Error::TooLarge(_))) => problems.push(error.to_string()),
             Err(error) => problems.push(format!("{url}: {error}")),
         }
         Ok(None)

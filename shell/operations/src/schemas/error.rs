@@ -8,6 +8,8 @@ use std::fmt;
 pub enum Error {
     /// There was no response, or it was not one of a schema registry.
     Unreachable(String),
+    /// The response exceeded the size limit of the transport.
+    TooLarge(String),
     /// An error response. `code` is its `error_code`, such as 40401.
     Refused { status: u16, code: u32, message: String },
     /// A schema, a payload or the JSON for one is invalid, or beyond a limit.
@@ -18,13 +20,18 @@ impl Error {
     pub fn code(&self) -> Option<u32> {
         match self {
             Error::Refused { code, .. } => Some(*code),
-            Error::Unreachable(_) | Error::Invalid(_) => None,
+            Error::Unreachable(_) | Error::TooLarge(_) | Error::Invalid(_) => None,
         }
     }
 
     /// Whether a subject, version, schema or setting does not exist. A plain 404 means that the URL is wrong.
     pub fn is_missing(&self) -> bool {
         self.code().is_some_and(|code| code / 100 == 404)
+    }
+
+    /// Whether the registry or the transport refused a response for its size, so that a smaller page may succeed.
+    pub fn is_too_large(&self) -> bool {
+        matches!(self, Error::TooLarge(_) | Error::Refused { status: 413 | 422, .. })
     }
 
     /// Whether the cause is one record or its schema. Otherwise it is the registry, and other records would fail too.
@@ -35,7 +42,7 @@ impl Error {
     /// `doing` names the operation that failed.
     pub fn during(&self, doing: &str) -> OperationError {
         let kind = match self {
-            Error::Unreachable(_) | Error::Refused { status: 502..=504, .. } => Kind::Unreachable,
+            Error::Unreachable(_) | Error::TooLarge(_) | Error::Refused { status: 502..=504, .. } => Kind::Unreachable,
             Error::Refused { status: 401 | 403, .. } => Kind::Denied,
             Error::Refused { .. } if self.is_missing() => Kind::Missing,
             Error::Refused { .. } | Error::Invalid(_) => Kind::Failed,
@@ -50,7 +57,7 @@ impl Error {
                 Error::Refused { status, code, message: format!("{subject}: {message}") }
             }
             Error::Invalid(why) => Error::Invalid(format!("{subject}: {why}")),
-            Error::Unreachable(_) => self,
+            Error::Unreachable(_) | Error::TooLarge(_) => self,
         }
     }
 }
@@ -58,7 +65,7 @@ impl Error {
 impl fmt::Display for Error {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Error::Unreachable(why) | Error::Invalid(why) => formatter.write_str(why),
+            Error::Unreachable(why) | Error::TooLarge(why) | Error::Invalid(why) => formatter.write_str(why),
             Error::Refused { code, message, .. } => write!(formatter, "{message} (error {code})"),
         }
     }

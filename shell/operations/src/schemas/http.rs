@@ -1,10 +1,9 @@
 //! Sends requests to a registry over HTTP or HTTPS, and fails over between its URLs. Redirects are not followed.
 
 use super::authorization::{self, Authorization, Grant};
-use super::error::Error;
 use super::settings::{Settings, Url};
 use super::tls::Tls;
-use super::transport::{LocalFuture, Request, Response, Transport};
+use super::transport::{LocalFuture, Request, Response, Transport, TransportError};
 use crate::text::size;
 use hyper::Method;
 use hyper::header::{AUTHORIZATION, HeaderValue};
@@ -18,7 +17,6 @@ use vltava_client::http::Connection;
 
 /// Enough for the names of several hundred thousand subjects.
 const RESPONSE_BYTES_MAX: usize = 32 << 20;
-const TOO_LARGE: &str = "the response is larger than";
 /// The waits before the rounds of a read, while a registry is overloaded or starting.
 const BACKOFFS: [Duration; 3] = [Duration::from_millis(100), Duration::from_millis(400), Duration::from_millis(1000)];
 /// An older connection may have been dropped silently, by a firewall.
@@ -40,7 +38,7 @@ struct Idle {
 }
 
 struct Failure {
-    why: String,
+    error: TransportError,
     /// The registry may have executed the request.
     was_sent: bool,
 }
@@ -50,7 +48,7 @@ impl Transport for HttpTransport {
         self.settings.name()
     }
 
-    fn send(&self, mut request: Request) -> LocalFuture<'_, Result<Response, String>> {
+    fn send(&self, mut request: Request) -> LocalFuture<'_, Result<Response, TransportError>> {
         Box::pin(async move {
             request.headers_mut().extend(self.settings.headers.clone());
             if let Some(authorization) = self.authorization().await? {
@@ -74,9 +72,10 @@ impl HttpTransport {
     }
 
     /// A change goes to the next URL only if the previous one cannot have received it.
-    async fn send_to_any(&self, request: &Request) -> Result<Response, String> {
+    async fn send_to_any(&self, request: &Request) -> Result<Response, TransportError> {
         let (urls, is_read) = (&self.settings.urls, request.method() == Method::GET);
         let (first, mut problems, mut refusal) = (self.preferred.get(), Vec::new(), None);
+        let mut is_too_large = false;
         for index in (first..urls.len()).chain(0..first) {
             match self.send_to(index, request).await {
                 Ok(response) if is_read && is_temporary(&response) => refusal = Some(response),
@@ -84,7 +83,9 @@ impl HttpTransport {
                     self.preferred.set(index);
                     return Ok(response);
                 }
-                Err(Failure { why, was_sent }) => {
+                Err(Failure { error, was_sent }) => {
+                    is_too_large |= error.is_too_large;
+                    let why = error.why;
                     problems.push(if urls.len() > 1 { format!("{}: {why}", urls[index]) } else { why });
                     if was_sent && !is_read {
                         problems.push("the request may have been executed".to_owned());
@@ -93,11 +94,12 @@ impl HttpTransport {
                 }
             }
         }
-        refusal.ok_or_else(|| problems.join("; "))
+        refusal.ok_or_else(|| TransportError { why: problems.join("; "), is_too_large })
     }
 
     async fn send_to(&self, url_index: usize, request: &Request) -> Result<Response, Failure> {
-        let (url, unsent) = (&self.settings.urls[url_index], |why| Failure { why, was_sent: false });
+        let (url, unsent) =
+            (&self.settings.urls[url_index], |why: String| Failure { error: why.into(), was_sent: false });
         let mut request = request.clone();
         let target = format!("{}{}", url.prefix(), request.uri()).parse();
         *request.uri_mut() = target.map_err(|_| unsent("the request's URL is too long".to_owned()))?;
@@ -111,7 +113,7 @@ impl HttpTransport {
         }
         let mut connection = self.connect(url, self.settings.tls.as_ref()).await.map_err(unsent)?;
         let response =
-            self.exchange(&mut connection, url, request).await.map_err(|why| Failure { why, was_sent: true })?;
+            self.exchange(&mut connection, url, request).await.map_err(|error| Failure { error, was_sent: true })?;
         self.idle.set(Some(Idle { connection, url_index, since: Instant::now() }));
         Ok(response)
     }
@@ -131,16 +133,24 @@ impl HttpTransport {
         timeout(limit, connecting).await.map_err(|_| format!("no connection within {} ms", limit.as_millis()))?
     }
 
-    async fn exchange(&self, connection: &mut Connection, url: &Url, request: Request) -> Result<Response, String> {
+    async fn exchange(
+        &self,
+        connection: &mut Connection,
+        url: &Url,
+        request: Request,
+    ) -> Result<Response, TransportError> {
         let limit = self.settings.read_timeout;
         let response = timeout(limit, connection.send(request, RESPONSE_BYTES_MAX)).await;
         let response = response.map_err(|_| format!("no response within {} ms", limit.as_millis()))?;
         response.map_err(|error| match error.kind() {
-            ErrorKind::FileTooLarge => format!("{TOO_LARGE} {}", size(RESPONSE_BYTES_MAX as u64)),
+            ErrorKind::FileTooLarge => TransportError {
+                why: format!("the response is larger than {}", size(RESPONSE_BYTES_MAX as u64)),
+                is_too_large: true,
+            },
             ErrorKind::InvalidData if !url.is_tls => {
-                format!("{error}: check the port, and use https:// if the registry uses TLS")
+                format!("{error}: check the port, and use https:// if the registry uses TLS").into()
             }
-            _ => error.to_string(),
+            _ => error.to_string().into(),
         })
     }
 
@@ -164,7 +174,8 @@ impl HttpTransport {
     async fn fetch_token(&self, grant: &Grant) -> Result<(HeaderValue, Instant), String> {
         let requested_at = Instant::now();
         let mut connection = self.connect(&grant.url, self.settings.token_tls.as_ref()).await?;
-        let response = self.exchange(&mut connection, &grant.url, (*grant.request).clone()).await?;
+        let response =
+            self.exchange(&mut connection, &grant.url, (*grant.request).clone()).await.map_err(|error| error.why)?;
         if !response.status().is_success() {
             return Err(format!("HTTP {}", response.status()));
         }
@@ -173,15 +184,6 @@ impl HttpTransport {
         // As in Kafka, a token is renewed after 80% of its lifetime.
         let lifetime = Duration::from_secs(body["expires_in"].as_u64().unwrap_or(0).min(86_400));
         Ok((authorization::header("Bearer", token)?, requested_at + lifetime * 4 / 5))
-    }
-}
-
-/// Whether the registry or this transport refused a response for its size, so that a smaller page may succeed.
-pub fn is_too_large(error: &Error) -> bool {
-    match error {
-        Error::Refused { status, .. } => [413, 422].contains(status),
-        Error::Unreachable(why) => why.contains(TOO_LARGE),
-        Error::Invalid(_) => false,
     }
 }
 

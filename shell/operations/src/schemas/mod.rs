@@ -22,7 +22,7 @@ pub use client::{RegistryClient, percent_encoded};
 pub use codec::{Codec, Decoded, Encoder, Part, SchemaChoice};
 pub use discovery::{PORT_OFFSET, configured_addresses, discover, discover_or};
 pub use error::Error;
-pub use http::{HttpTransport, is_too_large};
+pub use http::HttpTransport;
 pub use model::{
     COMPATIBILITY_LEVELS, Definition, Found, MODES, Reference, Setting, SubjectVersion, Verdict, Version, VersionName,
 };
@@ -30,7 +30,7 @@ pub use references::in_context_of;
 pub use schema::frame::{SchemaId, parse_uuid};
 pub use schema::{Format, Schema, limits};
 pub use settings::{Settings, URL_PROPERTY, is_registry_property};
-pub use transport::{LocalFuture, Request, Response, Transport};
+pub use transport::{LocalFuture, Request, Response, Transport, TransportError};
 
 #[cfg(test)]
 mod tests;

@@ -2,7 +2,7 @@
 
 use futures_util::{StreamExt, TryStreamExt, stream};
 pub use operations::schemas::percent_encoded as encoded;
-use operations::schemas::{Error, RegistryClient, is_too_large};
+use operations::schemas::{Error, RegistryClient};
 use serde::de::DeserializeOwned;
 use serde_json::value::RawValue;
 use std::collections::BTreeSet;
@@ -59,7 +59,7 @@ impl Source {
             let page: Vec<Box<RawValue>> = match self.request(&format!("{path}&offset={offset}&limit={limit}")).await {
                 Ok(Some(page)) => page,
                 Ok(None) | Err(Error::Refused { status: 405 | 501, .. }) => return Ok(None),
-                Err(error) if limit > SMALL_PAGE_ENTRIES && is_too_large(&error) => {
+                Err(error) if limit > SMALL_PAGE_ENTRIES && error.is_too_large() => {
                     limit = SMALL_PAGE_ENTRIES;
                     continue;
                 }

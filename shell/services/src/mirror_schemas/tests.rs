@@ -1,7 +1,7 @@
 //! Listings of registries that page in different ways.
 
 use super::*;
-use operations::schemas::{LocalFuture, Request, Response, Transport};
+use operations::schemas::{LocalFuture, Request, Response, Transport, TransportError};
 use registry::import::Destination;
 use serde_json::{Value, json};
 use std::cell::RefCell;
@@ -34,7 +34,7 @@ impl Transport for Fake {
         "source".to_owned()
     }
 
-    fn send(&self, request: Request) -> LocalFuture<'_, Result<Response, String>> {
+    fn send(&self, request: Request) -> LocalFuture<'_, Result<Response, TransportError>> {
         let mut state = self.0.borrow_mut();
         state.requests += 1;
         if state.shrinks_at == Some(state.requests) {

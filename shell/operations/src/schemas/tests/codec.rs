@@ -17,7 +17,7 @@ impl Transport for Fake {
         "fake".to_owned()
     }
 
-    fn send(&self, request: Request) -> LocalFuture<'_, Result<Response, String>> {
+    fn send(&self, request: Request) -> LocalFuture<'_, Result<Response, TransportError>> {
         let target = request.uri().to_string().replace("%3A", ":");
         let (status, body) = match (self.respond)(&target) {
             Value::Null => (404, json!({ "error_code": 40403, "message": "not found" })),
