@@ -48,8 +48,8 @@ pub trait Engine: Send + 'static {
     fn settle(&mut self, now: Now, completions: &mut Self::Completions);
     /// Delivers the completions to their callers, and leaves `completions` empty.
     fn deliver_completions(_completions: &mut Self::Completions) {}
-    /// A connection failed or was closed. `problem` has its address and the cause.
-    fn on_problem(&mut self, _problem: &str, _cause: Cause) {}
+    /// A connection failed or was closed. `problem` is the message, which includes the address.
+    fn on_problem(&mut self, _address: &str, _problem: &str, _cause: Cause) {}
     /// The last handle was dropped, so the engine should finish its pending work.
     fn abandon(&mut self, now: Now);
     /// Whether nothing is left to do once abandoned.
@@ -91,11 +91,16 @@ struct Inner<E> {
     last_problem: Mutex<LastProblem>,
 }
 
+/// MSK reports its limit on new connections as an authentication failure, and only the message tells them apart.
+const MSK_CONNECTION_RATE_EXCEEDED: &str = "Too many connects";
+
 #[derive(Default)]
 struct LastProblem {
     problem: Option<String>,
     /// `Denied` lasts only until the next connection is attempted.
     cause: Cause,
+    /// The broker rejected the authentication because it gets too many new connections.
+    is_rate_limited: bool,
 }
 
 struct Held<E> {
@@ -204,6 +209,10 @@ impl<E: Engine> Owner<E> {
 
     pub fn last_cause(&self) -> Cause {
         lock(&self.0.last_problem).cause
+    }
+
+    pub fn was_rate_limited(&self) -> bool {
+        lock(&self.0.last_problem).is_rate_limited
     }
 
     /// Fails if authentication has failed, so that waiting for a broker is pointless.
@@ -391,10 +400,10 @@ impl<E: Engine> Driver<E> {
 
     fn on_problem(&mut self, engine: &mut E, address: String, why: &str, cause: Cause) {
         let problem = format!("{address}: {why}");
+        engine.on_problem(&address, &problem, cause);
         self.unlogged.push((address, Err(why.to_owned())));
-        engine.on_problem(&problem, cause);
-        let problem = Some(problem);
-        *lock(&self.inner.last_problem) = LastProblem { problem, cause };
+        let is_rate_limited = cause == Cause::Denied && why.contains(MSK_CONNECTION_RATE_EXCEEDED);
+        *lock(&self.inner.last_problem) = LastProblem { problem: Some(problem), cause, is_rate_limited };
     }
 
     fn transmit_all(&mut self, engine: &mut E) {

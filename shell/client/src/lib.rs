@@ -149,7 +149,7 @@ pub mod sources {
     pub use crate::options::properties::{
         Property, is_setting_name, parse_options, parse_properties, read_properties_text,
     };
-    pub use crate::options::providers::{Providers, environment, resolve_all};
+    pub use crate::options::providers::{Providers, ResolveError, environment, resolve_all};
     pub use crate::security::jaas::{JaasFile, Section, SystemProperties};
     pub use crate::security::login_handlers::selects_msk_iam;
 }

@@ -56,7 +56,7 @@ impl Connection {
         if is_first {
             self.source = Some(self.choose()?);
         }
-        resolve_all(&mut self.options).map_err(CliError::usage)?;
+        resolve_all(&mut self.options).map_err(|error| CliError::usage(error.to_string()))?;
         if self.chosen_profile().is_none() {
             crate::java_options::add_jaas_file(&mut self.options);
         }

@@ -153,7 +153,7 @@ fn validate(profile: &Profile) -> Result<(), CliError> {
     }
     let mut options = profile.properties.clone();
     options.push((BOOTSTRAP.to_owned(), profile.bootstrap.clone()));
-    vltava_client::sources::resolve_all(&mut options).map_err(CliError::usage)?;
+    vltava_client::sources::resolve_all(&mut options).map_err(|error| CliError::usage(error.to_string()))?;
     let bootstrap = profile::take(&mut options, BOOTSTRAP).unwrap_or_default();
     let connection = Connection { bootstrap, options, ..Connection::default() };
     RegistrySettings::new(None, &connection.options, connection.request_timeout()).map_err(CliError::usage)?;

@@ -98,6 +98,13 @@ impl Client {
         }
     }
 
+    /// Whether the last connection failure was an authentication that the broker rejected for its limit on new connections.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn was_rate_limited(&self) -> bool {
+        self.shared.was_rate_limited()
+    }
+
     /// Sends a request, with retries until the timeout. One attempt may take all of it, even beyond `request.timeout.ms`.
     #[doc(hidden)]
     pub async fn call_admin<Q: AdminRequest>(

@@ -230,13 +230,14 @@ impl Engine for AdminState {
         }
     }
 
-    fn on_problem(&mut self, problem: &str, cause: Cause) {
+    fn on_problem(&mut self, address: &str, problem: &str, cause: Cause) {
         if let Some(bootstrap) = self.bootstrap.take_if(|_| cause == Cause::Denied) {
             let _ = bootstrap.reply.send(Err(ConnectError { error: Error::Authentication(problem.to_owned()), cause }));
         }
         let Some(bootstrap) = &mut self.bootstrap else { return };
-        let failed = bootstrap.left.extract_if(.., |address| problem.starts_with(&format!("{address}: ")));
-        bootstrap.problems.extend(failed.map(|_| problem.to_owned()));
+        if bootstrap.left.remove(address) {
+            bootstrap.problems.push(problem.to_owned());
+        }
         if cause.may_lack_security() {
             bootstrap.cause = cause;
         }

@@ -503,7 +503,7 @@ impl Settings {
 
     fn parse(clients: u8, mut options: Vec<(String, String)>) -> Result<Settings, Error> {
         let mut settings = Settings::new();
-        providers::resolve_all(&mut options).map_err(Error::BadOption)?;
+        providers::resolve_all(&mut options).map_err(|error| Error::BadOption(error.to_string()))?;
         settings.security.is_msk_iam = login_handlers::selects_msk_iam(&options);
         for (name, value) in login_handlers::translate(options).map_err(Error::BadOption)? {
             settings.set(clients, &name, value.trim()).map_err(Error::BadOption)?;

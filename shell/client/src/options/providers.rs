@@ -43,7 +43,7 @@ impl Providers {
     }
 
     /// Replaces the placeholders in a value. What a provider returns is not expanded again.
-    pub fn resolve(&self, value: &str) -> Result<String, String> {
+    pub fn resolve(&self, value: &str) -> Result<String, ResolveError> {
         let (mut resolved, mut rest) = (String::new(), value);
         while let Some((before, opened)) = rest.split_once("${")
             && let Some((inner, after)) = opened.split_once('}')
@@ -63,12 +63,12 @@ impl Providers {
         self.settings.get(SETTING).is_some_and(|names| names.split(',').any(|name| name.trim() == provider))
     }
 
-    fn look_up(&self, provider: &str, reference: &str) -> Result<String, String> {
+    fn look_up(&self, provider: &str, reference: &str) -> Result<String, ResolveError> {
         if !self.declares(provider) {
             // The text may be part of a password, so it is not quoted.
-            return Err(format!(
-                "the value has a placeholder ${{PROVIDER:...}} whose provider is not listed in {SETTING}"
-            ));
+            let why =
+                format!("the value has a placeholder ${{PROVIDER:...}} whose provider is not listed in {SETTING}");
+            return Err(ResolveError { option: None, placeholder: None, why });
         }
         let (path, key) = reference.split_once(':').unwrap_or(("", reference));
         let class = self.setting(provider, "class").unwrap_or(provider);
@@ -82,7 +82,11 @@ impl Providers {
                 "{SETTING}.{provider}.class must be Kafka's EnvVarConfigProvider, FileConfigProvider or DirectoryConfigProvider"
             )),
         };
-        found.map_err(|why| format!("cannot resolve ${{{provider}:{reference}}}: {why}"))
+        found.map_err(|why| ResolveError {
+            option: None,
+            placeholder: Some(format!("${{{provider}:{reference}}}")),
+            why,
+        })
     }
 
     fn setting(&self, provider: &str, name: &str) -> Option<&str> {
@@ -129,9 +133,41 @@ impl Providers {
     }
 }
 
+/// Why a placeholder cannot be replaced.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ResolveError {
+    /// The option whose value has it, if that is known.
+    option: Option<String>,
+    /// `None` if it must not be quoted.
+    placeholder: Option<String>,
+    why: String,
+}
+
+impl ResolveError {
+    /// For readers who must not see the placeholder, whose default value may be a secret.
+    #[must_use]
+    pub fn redacted(self) -> ResolveError {
+        ResolveError { placeholder: self.placeholder.map(|_| "a placeholder".to_owned()), ..self }
+    }
+}
+
+impl fmt::Display for ResolveError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if let Some(option) = &self.option {
+            write!(f, "{option}: ")?;
+        }
+        if let Some(placeholder) = &self.placeholder {
+            write!(f, "cannot resolve {placeholder}: ")?;
+        }
+        f.write_str(&self.why)
+    }
+}
+
+impl std::error::Error for ResolveError {}
+
 /// Resolves a client's options against the process environment and removes the providers' own settings. Options that neither
 /// declare a provider nor refer to one of Kafka's are left as they are.
-pub fn resolve_all(options: &mut Vec<(String, String)>) -> Result<(), String> {
+pub fn resolve_all(options: &mut Vec<(String, String)>) -> Result<(), ResolveError> {
     let is_placeholder = |value: &str| ["${env:", "${file:", "${directory:"].iter().any(|start| value.contains(start));
     if !options.iter().any(|(name, value)| Providers::owns(name) || is_placeholder(value)) {
         return Ok(());
@@ -139,7 +175,7 @@ pub fn resolve_all(options: &mut Vec<(String, String)>) -> Result<(), String> {
     let providers = Providers::new(options.iter().map(|(name, value)| (name.as_str(), value.as_str())), environment());
     options.retain(|(name, _)| !Providers::owns(name));
     for (name, value) in options {
-        *value = providers.resolve(value).map_err(|why| format!("{name}: {why}"))?;
+        *value = providers.resolve(value).map_err(|error| ResolveError { option: Some(name.clone()), ..error })?;
     }
     Ok(())
 }
@@ -183,7 +219,11 @@ mod tests {
             ("${vault:a:b}", "config.providers.vault.class must be"),
             ("${other:a}", "not listed"),
         ] {
-            assert!(resolve(value).is_err_and(|why| why.contains(expected)), "{value}: {:?}", resolve(value));
+            assert!(
+                resolve(value).is_err_and(|error| error.to_string().contains(expected)),
+                "{value}: {:?}",
+                resolve(value)
+            );
         }
         std::fs::remove_dir_all(root).expect("it exists");
     }

@@ -140,7 +140,7 @@ impl Engine for ProducerState {
         completions.wakers.drain(..).for_each(Waker::wake);
     }
 
-    fn on_problem(&mut self, problem: &str, cause: Cause) {
+    fn on_problem(&mut self, _address: &str, problem: &str, cause: Cause) {
         self.last_problem = Some(problem.to_owned());
         if cause == Cause::Denied {
             self.may_admit = true;

@@ -154,7 +154,7 @@ impl Engine for ShareState {
         }
     }
 
-    fn on_problem(&mut self, problem: &str, cause: Cause) {
+    fn on_problem(&mut self, _address: &str, problem: &str, cause: Cause) {
         self.problem = Some(problem.to_owned());
         if cause == Cause::Denied {
             self.wakeup.notify_one();

@@ -83,7 +83,7 @@ impl SourceFile {
     fn select(&self, is_wanted: impl Fn(&str) -> bool) -> Result<Properties, String> {
         let mut options = self.properties.clone();
         options.retain(|(name, _)| Providers::owns(name) || is_wanted(name));
-        resolve_all(&mut options).map_err(|why| self.problem(&without_placeholder(&why)))?;
+        resolve_all(&mut options).map_err(|error| self.problem(&error.redacted().to_string()))?;
         Ok(options)
     }
 }
@@ -116,12 +116,6 @@ fn without_values(message: String, options: &Properties) -> String {
             "{name}: the value is not supported, or needs another option. For details, pass the file to `vltava doctor --command-config`"
         ),
     }
-}
-
-/// A placeholder may have a default value.
-fn without_placeholder(message: &str) -> String {
-    let parts = message.split_once("cannot resolve ${").and_then(|(name, rest)| Some((name, rest.split_once('}')?.1)));
-    parts.map_or_else(|| message.to_owned(), |(name, why)| format!("{name}cannot resolve a placeholder{why}"))
 }
 
 #[cfg(test)]

@@ -88,10 +88,9 @@ impl Fallback {
 }
 
 /// Whether the source may have ended a new connection because it gets too many. The request was not sent.
-fn is_turned_away(error: &Error, cause: Cause) -> bool {
+fn is_turned_away(client: &Client, error: &Error, cause: Cause) -> bool {
     match error {
-        // MSK has no error code for this.
-        Error::Authentication(why) => why.contains("Too many connects"),
+        Error::Authentication(_) => client.was_rate_limited(),
         Error::TimedOut { .. } => matches!(cause, Cause::ClosedByPeer { .. }),
         _ => false,
     }
@@ -118,7 +117,7 @@ impl Call {
             let cause = client.last_cause();
             match result {
                 Err(Error::TimedOut { .. }) if self.is_early() && cause == Cause::ReauthenticationRejected => {}
-                Err(error) if is_turned_away(&error, cause) && self.left_ms() > self.timeout_ms / 4 => {
+                Err(error) if is_turned_away(client, &error, cause) && self.left_ms() > self.timeout_ms / 4 => {
                     tokio::time::sleep(RECONNECT_PAUSE).await;
                 }
                 result => return result,
