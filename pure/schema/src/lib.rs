@@ -54,12 +54,6 @@ pub struct Import<'a> {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Error(pub String);
 
-impl Error {
-    fn without_line(&self) -> &str {
-        self.0.strip_prefix("line ").and_then(|rest| rest.split_once(": ")).map_or(&self.0, |(_, cause)| cause)
-    }
-}
-
 impl fmt::Display for Error {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         formatter.write_str(&self.0)
@@ -67,6 +61,29 @@ impl fmt::Display for Error {
 }
 
 impl std::error::Error for Error {}
+
+/// A mistake that leaves a schema usable. The same one may be at another position in the next version.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Flaw {
+    /// `LINE:COLUMN`, if it is known.
+    position: Option<String>,
+    cause: Error,
+}
+
+impl From<Error> for Flaw {
+    fn from(cause: Error) -> Flaw {
+        Flaw { position: None, cause }
+    }
+}
+
+impl From<Flaw> for Error {
+    fn from(Flaw { position, cause }: Flaw) -> Error {
+        match position {
+            Some(position) => Error(format!("line {position}: {cause}")),
+            None => cause,
+        }
+    }
+}
 
 /// One reason why a schema cannot read the data of another.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -122,7 +139,7 @@ impl Schema {
     pub fn new_flaw(&self, previous: Option<&Schema>) -> Option<Error> {
         let known = previous.map_or(&[][..], |previous| dispatch!(previous, schema => &schema.flaws[..]));
         let flaws = dispatch!(self, schema => &schema.flaws);
-        flaws.iter().find(|flaw| known.iter().all(|it| it.without_line() != flaw.without_line())).cloned()
+        flaws.iter().find(|flaw| known.iter().all(|it| it.cause != flaw.cause)).cloned().map(Error::from)
     }
 
     /// An upper estimate of its heap memory, for caches. That can be a hundred times the size of its text.

@@ -29,6 +29,6 @@ pub fn set(set: &BTreeSet<String>) -> usize {
     tree::<String>(set.len()) + set.iter().map(|key| text(key)).sum::<usize>()
 }
 
-pub fn errors(errors: &Vec<crate::Error>) -> usize {
-    list(errors) + errors.iter().map(|error| text(&error.0)).sum::<usize>()
+pub fn flaws(flaws: &Vec<crate::Flaw>) -> usize {
+    list(flaws) + flaws.iter().map(|flaw| text(&flaw.cause.0) + flaw.position.as_deref().map_or(0, text)).sum::<usize>()
 }

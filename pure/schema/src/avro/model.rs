@@ -2,7 +2,7 @@
 
 use super::decimal::Decimal;
 use super::temporal::Temporal;
-use crate::{Error, memory};
+use crate::{Flaw, memory};
 use std::collections::BTreeMap;
 use std::ops::Index;
 
@@ -13,7 +13,7 @@ pub struct Schema {
     /// The types before this one come from imports.
     pub(super) first_own: TypeId,
     /// Without the invalid defaults, which take longer to find.
-    pub flaws: Vec<Error>,
+    pub flaws: Vec<Flaw>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -31,7 +31,7 @@ impl Schema {
     pub fn memory_bytes(&self) -> usize {
         memory::list(&self.types)
             + memory::map(&self.names)
-            + memory::errors(&self.flaws)
+            + memory::flaws(&self.flaws)
             + self.types.iter().map(Type::memory_bytes).sum::<usize>()
     }
 

@@ -9,7 +9,7 @@ use super::model::{
 };
 use super::temporal::Temporal;
 use crate::limits::FLAWS_MAX;
-use crate::{Error, Import};
+use crate::{Error, Flaw, Import};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// A full name, a field's name or a symbol.
@@ -34,7 +34,7 @@ pub fn parse(text: &str, imports: &[Import<'_>]) -> Result<Schema, Error> {
     parser.schema.first_own = TypeId(parser.schema.types.len());
     parser.flaws.clear();
     parser.schema.root = parser.document(text)?;
-    parser.schema.flaws = parser.flaws.into_iter().map(Error::from).collect();
+    parser.schema.flaws = parser.flaws.into_iter().map(Error::from).map(Flaw::from).collect();
     Ok(parser.schema)
 }
 

@@ -18,7 +18,7 @@ mod value;
 
 use crate::frame::Payload;
 use crate::limits::{Allowance, DECODED_BYTES_MAX, PAYLOAD_DEPTH_MAX, SCHEMA_DEPTH_MAX};
-use crate::{Error, Import, Incompatibility, memory};
+use crate::{Error, Flaw, Import, Incompatibility, memory};
 use graph::Graph;
 use value::Value;
 
@@ -26,7 +26,7 @@ pub struct Schema {
     canonical: String,
     title: Option<String>,
     graph: Graph,
-    pub flaws: Vec<Error>,
+    pub flaws: Vec<Flaw>,
 }
 
 impl Schema {
@@ -41,7 +41,7 @@ impl Schema {
         let (graph, flaws) = compiler::compile(&root, &documents)?;
         Ok(Schema {
             graph,
-            flaws,
+            flaws: flaws.into_iter().map(Flaw::from).collect(),
             title: root.get("title").and_then(Value::as_str).map(str::to_owned),
             canonical: text::canonical(text),
         })
@@ -51,7 +51,7 @@ impl Schema {
         memory::text(&self.canonical)
             + self.title.as_deref().map_or(0, memory::text)
             + self.graph.memory_bytes()
-            + memory::errors(&self.flaws)
+            + memory::flaws(&self.flaws)
     }
 
     pub fn canonical(&self) -> String {

@@ -6,7 +6,7 @@ use super::model::{Label, Model, Type};
 use super::option_filter::{Filter, Omitted};
 use super::wire;
 use super::{builtins, excerpt, lowering, rules, structure, synthetic_oneofs, validator};
-use crate::{Error, Import};
+use crate::{Error, Flaw, Import};
 use base64ct::{Base64Unpadded, Encoding};
 use prost_reflect::prost::Message as _;
 use prost_reflect::prost_types::{FileDescriptorProto, SourceCodeInfo};
@@ -19,7 +19,6 @@ use std::sync::LazyLock;
 const ROOT: &str = "default";
 /// Above this, errors have no line numbers: `prost-reflect` searches all locations for each error and option.
 const LOCATIONS_MAX: usize = 5000;
-const IN_IMPORT: &str = "in the import";
 
 const NAME_FIELD: u32 = 1;
 const DEPENDENCY_FIELD: u32 = 3;
@@ -36,7 +35,7 @@ pub struct File {
     features: BTreeMap<String, Features>,
     /// The options that `descriptor` lacks.
     pub omitted: Vec<Omitted>,
-    pub flaws: Vec<Error>,
+    pub flaws: Vec<Flaw>,
     pub memory_bytes: usize,
 }
 
@@ -76,13 +75,14 @@ pub fn compile(text: &str, imports: &[Import<'_>]) -> Result<File, Error> {
             Ok(mut file) => {
                 let names = BTreeSet::from_iter(file.omitted.iter().map(|option| &option.name));
                 let flaw = |name| Error(format!("the option {name} is not declared in the schema or its imports"));
-                file.flaws.extend(names.into_iter().map(flaw));
+                file.flaws.extend(names.into_iter().map(flaw).map(Flaw::from));
                 Ok(file)
             }
-            Err(error) => {
-                bare.flaws.extend(Some(error).filter(|error| !error.0.starts_with(IN_IMPORT)));
+            Err(Failure::Own(flaw)) => {
+                bare.flaws.push(flaw);
                 Ok(bare)
             }
+            Err(Failure::InImport(_)) => Ok(bare),
         }
     })
 }
@@ -93,7 +93,7 @@ pub fn written_options(text: &str) -> Vec<Omitted> {
     source.map(|mut source| Filter::Essential.apply(&mut source.bytes)).unwrap_or_default()
 }
 
-fn attempt(text: &str, imports: &[Import<'_>], filter: Filter<'_>) -> Result<File, Error> {
+fn attempt(text: &str, imports: &[Import<'_>], filter: Filter<'_>) -> Result<File, Failure> {
     let mut compiler = Compiler { imports, filter, importers: vec![ROOT.to_owned()], ..Compiler::default() };
     let mut source = Source::read(ROOT, text, &mut compiler.totals)?;
     let omitted = compiler.add(ROOT, &mut source)?;
@@ -101,7 +101,30 @@ fn attempt(text: &str, imports: &[Import<'_>], filter: Filter<'_>) -> Result<Fil
     let Source { dependencies, dialect, flaws, .. } = source;
     let descriptor = compiler.pool.get_file_by_name(ROOT).expect("it was just added");
     let (features, memory_bytes) = (compiler.features, compiler.totals.memory_bytes());
+    let flaws = flaws.into_iter().map(Flaw::from).collect();
     Ok(File { descriptor, dependencies, dialect, features, omitted, flaws, memory_bytes })
+}
+
+/// Why an attempt to compile a schema failed.
+enum Failure {
+    Own(Flaw),
+    /// The message names the imported file.
+    InImport(Error),
+}
+
+impl From<Error> for Failure {
+    fn from(error: Error) -> Failure {
+        Failure::Own(error.into())
+    }
+}
+
+impl From<Failure> for Error {
+    fn from(failure: Failure) -> Error {
+        match failure {
+            Failure::Own(flaw) => flaw.into(),
+            Failure::InImport(error) => error,
+        }
+    }
 }
 
 #[derive(Default)]
@@ -119,7 +142,7 @@ struct Compiler<'a> {
 }
 
 impl Compiler<'_> {
-    fn add(&mut self, name: &str, source: &mut Source) -> Result<Vec<Omitted>, Error> {
+    fn add(&mut self, name: &str, source: &mut Source) -> Result<Vec<Omitted>, Failure> {
         if source.dialect.syntax.is_edition() {
             // Otherwise the library uses its own, older definition of the features.
             self.import(builtins::DESCRIPTOR)?;
@@ -141,7 +164,7 @@ impl Compiler<'_> {
         let visible: Vec<_> = visible.into_iter().map(|name| Dependency { modifier: Modifier::Plain, name }).collect();
         source
             .resolve(&with_header(&source.bytes, name, &visible), &mut self.pool)
-            .map_err(|error| within(name, missing.first().cloned().unwrap_or(error)))?;
+            .map_err(|flaw| within(name, missing.first().cloned().map_or(flaw, Flaw::from)))?;
         source.flaws.extend(missing);
         let added = self.pool.get_file_by_name(name).expect("it was just added");
         self.features.insert(name.to_owned(), Features::new(source.dialect.syntax).within(|| added.options()));
@@ -149,12 +172,12 @@ impl Compiler<'_> {
         Ok(omitted)
     }
 
-    fn import(&mut self, name: &str) -> Result<(), Error> {
+    fn import(&mut self, name: &str) -> Result<(), Failure> {
         if self.exports.contains_key(name) {
             return Ok(());
         }
         if self.importers.iter().any(|importer| importer == name) {
-            return Err(Error(format!("the import {:?} is circular", excerpt(name, 200))));
+            return Err(Error(format!("the import {:?} is circular", excerpt(name, 200))).into());
         }
         let Some(mut source) = self.find(name)? else { return Ok(()) };
         self.importers.push(name.to_owned());
@@ -164,15 +187,15 @@ impl Compiler<'_> {
     }
 
     /// The standard files take precedence over references, since options and JSON depend on their definitions.
-    fn find(&mut self, name: &str) -> Result<Option<Source>, Error> {
+    fn find(&mut self, name: &str) -> Result<Option<Source>, Failure> {
         if let Some(file) = builtins::standard(name) {
-            return Source::new(&file, file.encode_to_vec(), None, &mut self.totals).map(Some);
+            return Ok(Some(Source::new(&file, file.encode_to_vec(), None, &mut self.totals)?));
         }
         let builtin = builtins::text(name);
         let reference = self.imports.iter().rfind(|import| import.name == name).map(|import| import.text);
         let Some(text) = reference.or(builtin.as_deref()) else { return Ok(None) };
         bounds::at_most(name.len(), bounds::NAME_BYTES_MAX, "bytes in the name of an import")?;
-        Source::read(name, text, &mut self.totals).map(Some).map_err(|error| within(name, error))
+        Source::read(name, text, &mut self.totals).map(Some).map_err(|error| within(name, error.into()))
     }
 }
 
@@ -265,7 +288,7 @@ impl Source {
     }
 
     /// After an error it tries again with the locations, which would otherwise stay in the pool.
-    fn resolve(&self, bytes: &[u8], pool: &mut DescriptorPool) -> Result<(), Error> {
+    fn resolve(&self, bytes: &[u8], pool: &mut DescriptorPool) -> Result<(), Flaw> {
         let Err(mut error) = pool.decode_file_descriptor_proto(bytes) else { return Ok(()) };
         if let Some(locations) = &self.locations {
             let mut located = bytes.to_vec();
@@ -337,13 +360,20 @@ fn missing_import(name: &str) -> Error {
 }
 
 /// Both libraries give the position only in `Debug`, as `FILE:LINE:COLUMN: MESSAGE`.
-fn describe(file: &str, error: &dyn Debug) -> Error {
+fn describe(file: &str, error: &dyn Debug) -> Flaw {
     let text = format!("{error:?}");
     let text = text.strip_prefix(file).and_then(|rest| rest.strip_prefix(':')).unwrap_or(&text).trim_start();
-    let line = if text.starts_with(|first: char| first.is_ascii_digit()) { "line " } else { "" };
-    Error(format!("{line}{}", excerpt(text, 1000)))
+    let text = excerpt(text, 1000).to_string();
+    match text.split_once(": ").filter(|_| text.starts_with(|first: char| first.is_ascii_digit())) {
+        Some((position, cause)) => Flaw { position: Some(position.to_owned()), cause: Error(cause.to_owned()) },
+        None => Error(text).into(),
+    }
 }
 
-fn within(file: &str, error: Error) -> Error {
-    if file == ROOT { error } else { Error(format!("{IN_IMPORT} {file:?}: {error}")) }
+fn within(file: &str, flaw: Flaw) -> Failure {
+    if file == ROOT {
+        Failure::Own(flaw)
+    } else {
+        Failure::InImport(Error(format!("in the import {file:?}: {}", Error::from(flaw))))
+    }
 }

@@ -29,7 +29,7 @@ pub mod wire;
 
 use crate::frame::Payload;
 use crate::limits::{FLAWS_MAX, SCHEMA_BYTES_MAX};
-use crate::{Error, Import, Incompatibility, memory};
+use crate::{Error, Flaw, Import, Incompatibility, memory};
 use base64ct::{Base64, Encoding};
 use compiler::File;
 pub use compiler::is_base64;
@@ -39,7 +39,7 @@ use printer::Style;
 pub struct Schema {
     file: File,
     model: Model,
-    pub flaws: Vec<Error>,
+    pub flaws: Vec<Flaw>,
     /// The text, if printing would lose some of its options.
     verbatim: Option<String>,
 }
@@ -54,14 +54,23 @@ impl Schema {
     /// The result is always that of the canonical text, so what a registry stores is known to parse and to mean the same.
     fn compile(text: &str, imports: &[Import<'_>]) -> Result<Schema, Error> {
         let mut file = compiler::compile(text, imports)?;
-        let flaws: Vec<_> =
-            std::mem::take(&mut file.flaws).into_iter().chain(rules::flaws(&file)).take(FLAWS_MAX).collect();
+        let flaws: Vec<_> = std::mem::take(&mut file.flaws)
+            .into_iter()
+            .chain(rules::flaws(&file).into_iter().map(Flaw::from))
+            .take(FLAWS_MAX)
+            .collect();
         let canonical = if file.omitted.is_empty() { printer::print(&file, Style::Canonical) } else { text.to_owned() };
         if canonical != text {
             drop(file);
             bounds::at_most(canonical.len(), SCHEMA_BYTES_MAX, "bytes in a schema as formatted text")?;
             file = compiler::compile(&canonical, imports)
-                .and_then(|file| file.flaws.first().filter(|flaw| !flaws.contains(flaw)).cloned().map_or(Ok(file), Err))
+                .and_then(|file| {
+                    file.flaws
+                        .first()
+                        .filter(|flaw| !flaws.contains(flaw))
+                        .cloned()
+                        .map_or(Ok(file), |flaw| Err(flaw.into()))
+                })
                 .map_err(|error| Error(format!("the schema is invalid as formatted text: {error}")))?;
         }
         let verbatim = (!file.omitted.is_empty()).then_some(canonical);
@@ -69,7 +78,7 @@ impl Schema {
     }
 
     pub fn memory_bytes(&self) -> usize {
-        self.file.memory_bytes + memory::errors(&self.flaws) + self.verbatim.as_deref().map_or(0, memory::text)
+        self.file.memory_bytes + memory::flaws(&self.flaws) + self.verbatim.as_deref().map_or(0, memory::text)
     }
 
     pub fn canonical(&self) -> String {

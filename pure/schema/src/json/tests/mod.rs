@@ -12,7 +12,7 @@ impl super::Schema {
     /// Fails at the first flaw.
     pub fn parse(text: &str, imports: &[crate::Import<'_>]) -> Result<Self, crate::Error> {
         let schema = Self::parse_lenient(text, imports)?;
-        schema.flaws.first().cloned().map_or(Ok(schema), Err)
+        schema.flaws.first().cloned().map_or(Ok(schema), |flaw| Err(flaw.into()))
     }
 }
 
