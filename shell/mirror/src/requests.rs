@@ -3,19 +3,21 @@
 use crate::status::DivergedTopic;
 use crate::verify;
 use client::admin::{AdminRequest, ApiError};
-use metadata::acl::Acl;
+use metadata::acl::{Acl, Operation};
 use metadata::mirror::{Cut, SourceTopic};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use std::marker::PhantomData;
 use types::{PartitionIndex, Text};
 use wire::alter_mirror_request::{AlteredMirrorTopic, MirrorTopicConfig, MirroredAcl};
-use wire::{AlterMirrorRequest, QueryMirrorRequest, Request, Response};
+use wire::{AlterMirrorRequest, DescribeClusterRequest, QueryMirrorRequest, Request, Response};
 
 pub use metadata::mirror::{Action, Altered, Change};
 
-/// The error of a privileged query without the permission. It is part of the protocol, because a worker's errors have no codes.
-pub const NOT_AUTHORIZED: &str = "not authorized: this needs the Alter operation on the cluster";
+/// Whether the caller is authorized for the queries that need `Alter` on the cluster. The error of a query does not show that,
+/// because all errors of a worker have the same code.
+#[derive(Clone, Debug)]
+pub struct MayAlter;
 
 /// Any broker forwards it.
 #[derive(Clone, Debug)]
@@ -103,6 +105,21 @@ impl<T: DeserializeOwned> AdminRequest for Typed<T> {
         let Response::QueryMirror(response) = response else { return Err(ApiError::foreign()) };
         ApiError::check(response.error_code, response.error_message.as_ref())?;
         serde_json::from_slice(&response.report).map_err(|_| ApiError::foreign())
+    }
+}
+
+impl AdminRequest for MayAlter {
+    type Answer = bool;
+
+    fn request(&self) -> Request {
+        DescribeClusterRequest { include_cluster_authorized_operations: true, ..Default::default() }.into()
+    }
+
+    fn read(&self, response: Response) -> Result<bool, ApiError> {
+        let Response::DescribeCluster(response) = response else { return Err(ApiError::foreign()) };
+        ApiError::check(response.error_code, response.error_message.as_ref())?;
+        let is_allowed = |operation: Operation| response.cluster_authorized_operations & (1 << operation.code()) != 0;
+        Ok(is_allowed(Operation::Alter) || is_allowed(Operation::ClusterAction))
     }
 }
 

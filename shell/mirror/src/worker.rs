@@ -3,7 +3,7 @@
 use crate::copier::{Copier, Memory};
 use crate::host::Task;
 use crate::peer::Peer;
-use crate::requests::{NOT_AUTHORIZED, Query};
+use crate::requests::Query;
 use crate::status::{LinkStatus, TopicStatus};
 use crate::supervisor::{self, Findings, Supervisor};
 use crate::{Host, Link, Result, Spec, check, schemas, verify};
@@ -114,7 +114,8 @@ impl Worker {
     pub async fn query(&self, query: &[u8], may_alter: bool) -> Result<Bytes> {
         let query: Query = serde_json::from_slice(query).map_err(|_| UNKNOWN_QUERY.to_owned())?;
         if query.is_privileged() && !may_alter {
-            return Err(NOT_AUTHORIZED.to_owned().into());
+            // The CLI of earlier releases recognizes this message.
+            return Err("not authorized: this needs the Alter operation on the cluster".to_owned().into());
         }
         let image = self.host.image();
         let find = |name: &str| image.link(name).cloned().ok_or_else(|| format!("there is no mirror link {name}"));

@@ -3,7 +3,7 @@
 use super::{Finding, Patterns, Report, Spec, failure, query, worker_message};
 use crate::error::OperationError;
 use crate::session::{AdminSession, all};
-use ::mirror::requests::{NOT_AUTHORIZED, Query};
+use ::mirror::requests::{MayAlter, Query};
 use std::time::Duration;
 use vltava_client::Target;
 
@@ -76,15 +76,15 @@ pub async fn check_change(
 
 /// Whether the source responds in time. `None` if the caller is not authorized to probe it.
 pub async fn probe_source(session: &dyn AdminSession, link: &str, spec: &Spec) -> Option<bool> {
-    match session.client().call_admin(Target::Any, probe(link, spec).expecting::<Report>(), PROBE_TIMEOUT).await {
-        Err(error) if worker_message(&error) == Some(NOT_AUTHORIZED) => None,
-        probed => Some(probed.is_ok_and(|report| report.cluster_id == spec.cluster_id)),
+    let client = session.client();
+    match client.call_admin(Target::Any, probe(link, spec).expecting::<Report>(), PROBE_TIMEOUT).await {
+        Ok(report) => Some(report.cluster_id == spec.cluster_id),
+        Err(error) if worker_message(&error).is_some() => {
+            let is_denied = client.call_admin(Target::Any, MayAlter, PROBE_TIMEOUT).await == Ok(false);
+            (!is_denied).then_some(false)
+        }
+        Err(_) => Some(false),
     }
-}
-
-/// False also if [`probe_source`] cannot tell.
-pub async fn is_source_reachable(session: &dyn AdminSession, link: &str, spec: &Spec) -> bool {
-    probe_source(session, link, spec).await == Some(true)
 }
 
 /// Whether the source's file names a registry that the link does not copy. It may have been added after the link's creation.

@@ -13,7 +13,7 @@ pub use ::mirror::status::{
 };
 pub use ::mirror::verify::{Outcome, Progress};
 pub use ::mirror::{Patterns, Phase, Promotion, Source, Spec};
-pub use check::{check, check_change, is_source_reachable, omits_schemas, probe_source};
+pub use check::{check, check_change, omits_schemas, probe_source};
 pub use failback::{plan_set_aside, set_aside};
 pub use lifecycle::{alter, await_topics, create, remove, set_paused};
 pub use promotion::{plan_failover, plan_promotion, promote, redeliveries};
