@@ -15,10 +15,9 @@ use crate::interface::delayed::Wait;
 use crate::interface::job::{Job, JobFor};
 use crate::interface::operation::{Outcome, ReplyTo};
 use crate::log_dir::{
-    Checkpoint, CheckpointRow, Directory, Format, Header, Joining, METADATA_DIR, Recovery, State, mark_stopped,
+    Checkpoint, CheckpointRow, Directory, Header, Joining, METADATA_DIR, Recovery, State, mark_stopped,
 };
 use log::{Disk, DiskError, DynDisk, ErrorKind};
-use metadata::upgrade::DIRECTORY_STATE;
 use std::collections::BTreeMap;
 use types::{ErrorCode, Instant, ShardId};
 
@@ -36,8 +35,8 @@ const RETRY_US: u64 = 500_000;
 pub(crate) struct Checkpoints {
     /// By online directory. Empty on other shards.
     writers: BTreeMap<usize, Writer>,
-    /// `None` until the first image.
-    format: Option<Format>,
+    /// Nothing is stored before the first image, because a node that is refused must leave its directories as they are.
+    has_image: bool,
     need: Need,
     /// The number of the last round that began.
     round: u64,
@@ -95,15 +94,8 @@ impl Checkpoints {
         Checkpoints { writers: directories.iter().enumerate().filter_map(writer).collect(), ..Checkpoints::default() }
     }
 
-    /// Follows the upgrade gate. Call it with every image.
-    pub fn choose_format(&mut self, context: &Context) {
-        if self.writers.is_empty() {
-            return;
-        }
-        let format = if context.image.require(DIRECTORY_STATE).is_ok() { Format::StateFile } else { Format::Markers };
-        if self.format.replace(format).is_some_and(|before| before != format) {
-            self.request_now();
-        }
+    pub fn on_first_image(&mut self) {
+        self.has_image = true;
     }
 
     /// A shard's rows may have changed.
@@ -178,12 +170,7 @@ impl Checkpoints {
     /// Whether the caller must gather the rows of all shards and pass them to `gathered`.
     pub fn begin_round(&mut self, context: &mut Context) -> bool {
         let has_idle_writer = || self.writers.values().any(|writer| writer.running.is_none());
-        if self.need < Need::Paced
-            || self.is_gathering
-            || context.stopping
-            || self.format.is_none()
-            || !has_idle_writer()
-        {
+        if self.need < Need::Paced || self.is_gathering || context.stopping || !self.has_image || !has_idle_writer() {
             return false;
         }
         let allowed_at = Instant(self.booked_until.0.saturating_sub(BURST_US));
@@ -222,10 +209,10 @@ impl Checkpoints {
 
     fn start_next(&mut self, context: &mut Context, directory: usize) {
         if let Some(writer) = self.writers.get_mut(&directory).filter(|writer| writer.running.is_none())
-            && let Some(((round, replicas), format)) = writer.next.take().zip(self.format)
+            && let Some((round, replicas)) = writer.next.take()
         {
             let state = State { header: writer.header.clone(), replicas };
-            writer.start(context, directory, round, Some((format, state)));
+            writer.start(context, directory, round, Some(state));
         }
     }
 
@@ -284,15 +271,17 @@ impl Checkpoints {
     pub fn finish(&mut self, context: &mut Context, broker_epoch: Option<i64>) {
         let Closed { rows, has_unrecovered, lacks_rows: false, .. } = std::mem::take(&mut self.closed) else { return };
         types::mark!("stop-before-recovery", has_unrecovered);
+        if !self.has_image {
+            return;
+        }
         for (directory, replicas) in self.by_directory(rows.into_iter()) {
-            let (Some(format), Writer { disk, header, .. }) = (self.format, &self.writers[&directory]) else { break };
+            let Writer { disk, header, .. } = &self.writers[&directory];
             let state = State { header: header.clone(), replicas };
-            let errors = Checkpoint { disk: disk.clone(), state: Some((format, state)) }.run();
+            let errors = Checkpoint { disk: disk.clone(), state: Some(state) }.run();
             log_errors(context, &errors);
-            // The marker would vouch for the rows of an earlier shutdown.
-            let is_outdated = format == Format::StateFile && !errors.is_empty();
+            // After an error, the marker would vouch for the rows of an earlier shutdown.
             if !has_unrecovered
-                && !is_outdated
+                && errors.is_empty()
                 && let Err(error) = mark_stopped(disk, broker_epoch)
             {
                 context.log(Level::Warn, format!("failed to write the clean shutdown marker: {error}"));
@@ -302,11 +291,11 @@ impl Checkpoints {
 }
 
 impl Writer {
-    fn start(&mut self, context: &mut Context, directory: usize, round: u64, state: Option<(Format, State)>) {
+    fn start(&mut self, context: &mut Context, directory: usize, round: u64, state: Option<State>) {
         if context.stopping {
             return;
         }
-        self.running = Some((round, state.as_ref().map_or(self.stored_joining, |(_, state)| state.header.joining)));
+        self.running = Some((round, state.as_ref().map_or(self.stored_joining, |state| state.header.joining)));
         let checkpoint = Checkpoint { disk: self.disk.clone(), state };
         context.start_job(JobFor::Checkpoint { directory }, Job::Checkpoint(checkpoint));
     }

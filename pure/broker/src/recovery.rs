@@ -5,7 +5,7 @@
 use crate::log_dir::{MetaProperties, has_metadata_log};
 use crate::takeover::{image_of, read_properties, set_next_producer_id};
 use log::{Disk, DynDisk};
-use metadata::{FeatureLevelRecord, Image, PartitionRecord, Record, backup_history, upgrade, wire_version};
+use metadata::{FeatureLevelRecord, Image, PartitionRecord, Record, backup_history, wire_version};
 use quorum::{Endpoint, SnapshotId, Stored, Voter};
 use std::collections::BTreeSet;
 use types::{NodeId, PartitionIndex, ProducerId, Text, Uuid};
@@ -85,9 +85,7 @@ impl Recovery {
             endpoint: recorded(node).map_or_else(unknown_endpoint, |own| own.endpoint.clone()),
         };
         let (mut records, partitions) = recovered(&image, node, &lost);
-        if image.require(upgrade::REMOTE_STORAGE).is_ok() {
-            records.push(backup_history::fork_record(&image, stored.end.end_offset.0));
-        }
+        records.push(backup_history::fork_record(&image, stored.end.end_offset.0));
         Ok(Recovery {
             cluster_id,
             node,

@@ -294,19 +294,15 @@ impl Connection {
         self.versions = response.api_keys.iter().filter_map(range).collect();
         self.versions.extend(wire::own_apis::read(&response.unknown_tagged_fields));
         let own_feature = response.supported_features.iter().find(|it| it.name == *"vltava.version");
-        let supported = own_feature.map_or(0, |it| it.max_version);
-        // A node that is starting knows no finalized level yet. It checks the level itself before it forwards a request.
-        if finalized("vltava.version") >= 4 || supported >= 4 && response.finalized_features_epoch < 0 {
-            self.versions
-                .extend([ApiKey::ScrubReplicas, ApiKey::PlanElections, ApiKey::DescribePlan].map(|key| (key, (0, 0))));
-        }
-        // These concern only the receiving node, so they work during an upgrade.
-        if supported >= 4 {
-            self.versions.extend([ApiKey::DescribeHealth, ApiKey::CheckStop].map(|key| (key, (0, 0))));
-        }
-        // The broker checks the finalized level.
-        if supported >= 5 {
-            self.versions.extend([(ApiKey::AlterMaintenance, (0, 0))]);
+        // Releases below format 5 lack some of these APIs.
+        if own_feature.is_some_and(|it| it.max_version >= 5) {
+            let always = [ApiKey::DescribeHealth, ApiKey::CheckStop, ApiKey::AlterMaintenance];
+            self.versions.extend(always.map(|key| (key, (0, 0))));
+            // A cluster beside Kafka reports no format, or at most 3. A starting node knows none yet, and checks for itself.
+            if finalized("vltava.version") > 3 || response.finalized_features_epoch < 0 {
+                let native = [ApiKey::ScrubReplicas, ApiKey::PlanElections, ApiKey::DescribePlan];
+                self.versions.extend(native.map(|key| (key, (0, 0))));
+            }
         }
         match self.sasl {
             None => self.ready(results),

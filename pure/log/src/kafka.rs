@@ -6,9 +6,6 @@ use crate::names;
 use crate::segment::index_check::unpadded_entries;
 use types::Offset;
 
-/// Exists in the root of a log directory from the first start after Kafka until all of its logs are recovered.
-pub const TAKEOVER_MARKER: &str = ".vltava_takeover";
-
 /// A power loss can zero the end of our own indexes, and two small ones can have the same size by chance.
 const PADDED_BYTES_MIN: u64 = 64 << 10;
 const TIME_ENTRY_BYTES: usize = 12;
@@ -24,7 +21,7 @@ pub fn has_padded_indexes(disk: &DynDisk, directory: &str) -> DiskResult<bool> {
 
 /// Records durably that Kafka wrote a partition last.
 ///
-/// The directory's [`TAKEOVER_MARKER`] cannot tell this: one offline partition keeps it while Vltava writes to the others.
+/// The state of the log directory cannot tell this: one offline partition keeps its takeover open while Vltava writes to the others.
 pub fn mark_inherited(disk: &DynDisk, directory: &str) -> DiskResult<()> {
     // Only a gap between segments needs the marker. Recovery turns `.swap` files into segments.
     if segments(disk, directory)?.len() > 1 || disk.list(directory)?.iter().any(|name| name.ends_with(names::SWAP)) {

@@ -1,6 +1,6 @@
 //! Controller state that has no record type in Kafka, stored as dynamic configs of the broker id -1.
 //!
-//! Apache Kafka and older Vltava releases must be able to replay it. An unknown record type or finalized feature stops
+//! Apache Kafka and the previous release must be able to replay it. An unknown record type or finalized feature stops
 //! Kafka's controller, and an unknown cluster-wide config makes older Vltava controllers reject every later change of the
 //! cluster defaults. All of them keep and ignore the configs of a broker that does not exist, and no client can describe or
 //! alter those of a negative id.

@@ -15,9 +15,9 @@ pub fn decode_records<'a>(records: impl Iterator<Item = &'a Bytes>) -> Result<Ve
             Err(failure) => first_failure = first_failure.or(Some(failure)),
         }
     }
-    // A level that is too high explains unreadable records next to it, so it is reported first.
-    for level in decoded.iter().filter_map(upgrade::finalized_by) {
-        upgrade::check_node("this node", upgrade::LATEST, level).map_err(|refused| refused.message)?;
+    // A format that is too high explains unreadable records next to it, so it is reported first.
+    for format in decoded.iter().filter_map(upgrade::finalized_by) {
+        upgrade::check_node("this node", upgrade::LATEST, format).map_err(|refused| refused.message)?;
     }
     first_failure.map_or(Ok(decoded), Err)
 }

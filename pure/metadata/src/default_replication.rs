@@ -10,7 +10,7 @@
 
 use crate::cluster_state::broker_config_record;
 use crate::config::{Overrides, ResourceKind, Settings};
-use crate::{Image, Record, Topic, config_record, deletion_protection, placement, upgrade};
+use crate::{Image, Record, Topic, config_record, deletion_protection, placement};
 use imbl::{OrdMap, OrdSet};
 use std::sync::Arc;
 use types::{Text, TopicId};
@@ -119,7 +119,7 @@ pub fn restored_records(image: &Image, topic: &Topic, brokers: usize) -> Vec<Rec
 
 /// Whether new topics get these defaults. Until then they get Kafka's, as they would from any other node that could be the controller.
 pub(crate) fn applies(image: &Image) -> bool {
-    image.require(upgrade::DEFAULT_REPLICATION).is_ok() && image.kafka_brokers().next().is_none()
+    image.is_finalized() && image.kafka_brokers().next().is_none()
 }
 
 /// The replication factor of a topic that is created without one. A broker that is down counts, because it will return.

@@ -2,7 +2,7 @@
 
 use crate::api_error::refuse;
 use crate::config::Settings;
-use crate::{Image, Refused, upgrade};
+use crate::{Image, Refused};
 
 types::named_enum! {
     #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -45,7 +45,6 @@ impl GroupProtocol {
     pub fn require(self, image: &Image, settings: &Settings) -> Result<(), Refused> {
         const PROTOCOLS: &str = "group.coordinator.rebalance.protocols";
         let (name, feature) = (self.name(), self.feature());
-        image.require(upgrade::GROUP_PROTOCOLS)?;
         if image.feature(feature).unwrap_or(0) < 1 {
             return refuse!(
                 UNSUPPORTED_VERSION,

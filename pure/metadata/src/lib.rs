@@ -11,6 +11,7 @@ pub mod acl;
 mod api_error;
 pub mod backup_history;
 pub mod balancer;
+pub mod capability;
 mod cluster_state;
 pub mod condition;
 pub mod controller;
@@ -55,6 +56,6 @@ pub use generated::{
 pub use group_protocol::GroupProtocol;
 pub use image::{Broker, Endpoint, GIVEN_UP, Image, Inconsistent, LOST, MISSING, Partition, Topic};
 pub use metadata_version::MetadataVersion;
-pub use mixed_cluster::KafkaRelease;
+pub use mixed_cluster::{KAFKA_CONTROLLER_MARKER, KafkaRelease, is_config_since_kafka_4_4};
 pub use record_version::wire_version;
 pub use snapshot::config_record;

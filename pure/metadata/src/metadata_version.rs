@@ -2,13 +2,15 @@
 
 use crate::Image;
 use crate::snapshot::METADATA_VERSION;
-use crate::upgrade::INITIAL_METADATA_VERSION;
 
 /// A level of the feature `metadata.version`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct MetadataVersion(pub i16);
 
 impl MetadataVersion {
+    /// That of a new cluster: 4.3-IV0.
+    pub(crate) const INITIAL: MetadataVersion = MetadataVersion(30);
+
     /// 3.5-IV2
     pub const SCRAM: MetadataVersion = MetadataVersion(11);
     /// 3.6-IV0: the leader epoch no longer rises when the ISR shrinks.
@@ -37,7 +39,7 @@ impl Image {
     /// The cluster's `metadata.version`, or the default of a new cluster while the log has none.
     #[must_use]
     pub fn metadata_version(&self) -> MetadataVersion {
-        MetadataVersion(self.feature(METADATA_VERSION).unwrap_or(INITIAL_METADATA_VERSION))
+        self.feature(METADATA_VERSION).map_or(MetadataVersion::INITIAL, MetadataVersion)
     }
 
     /// False in a new cluster too: Kafka expects `metadata.version` before any other record.

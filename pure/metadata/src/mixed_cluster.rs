@@ -5,24 +5,51 @@
 //! while a Kafka node is left, Vltava must write nothing that this node would fail on or drop, and must not count on it
 //! for anything that only Vltava does.
 //!
-//! There is no migration mode to switch on or off. Vltava registers its brokers and controllers with the feature
-//! `vltava.version`, any other registration is Kafka's, and each restriction follows from the registrations in the
-//! image. A stopped Kafka broker still counts, because it may return.
+//! # The two modes
 //!
-//! # Example
+//! A cluster is *beside Kafka* until the active controller sees that its last Kafka node has gone, and *native* from
+//! then on. Only a native cluster compares and repairs replicas, heals, demotes, has restore points and has mirror links.
+//! A cluster that Vltava created is native from the start, and so is one whose first Vltava broker registered with a
+//! Vltava controller, as in an offline migration.
 //!
-//! Of the Kafka brokers 1 to 4, the first three now run Vltava, as does the active controller, and `vltava.version` is
-//! at least 4. A partition on brokers 1 and 2 compares its logs in an election. One on 3 and 4 elects by Kafka's rules,
-//! because broker 4 would never report its log. Topic settings that only Vltava has are refused, and the balancer moves
-//! nothing. These restrictions end when node 4 registers as Vltava, and apply again if any node goes back.
+//! A native cluster can still have Kafka nodes, as in a rollback. So the restrictions below follow from the
+//! registrations in both modes: Vltava registers with the feature `vltava.version`, and any other node is Kafka's. A
+//! stopped Kafka broker still counts, because it may return.
+//!
+//! - A partition with a replica on a Kafka broker elects by Kafka's rules, because that broker would never report its log.
+//! - The balancer moves nothing, and no broker is demoted.
+//! - A feature level must be supported by every broker and voter, because a node stops at one that it does not support.
+//! - A Vltava controller does not raise `kraft.version` while a voter runs Kafka, whose upgrade of a static quorum
+//!   differs.
+//! - Configs that Kafka does not know cannot be set, because it drops them from snapshots or rejects later changes to
+//!   the resource.
+//! - A cluster-wide thread count can at most be halved or doubled, and only a Kafka broker can add to
+//!   `metric.reporters`. A Kafka broker that fails to apply one cluster default ignores all later ones.
+//! - Below `share.version` 2, a record whose dead letter is not committed when its leader changes is delivered again,
+//!   because a Kafka leader would never complete it.
+//! - Brokers advertise UpdateFeatures, AlterPartitionReassignments and AddRaftVoter only in the versions of the oldest
+//!   Kafka node, because they forward those requests unchanged.
 
 use crate::api_error::refuse;
-use crate::config::{METADATA_HOME, Overrides, Resource, ResourceKind, is_extension};
+use crate::config::{self, METADATA_HOME, Overrides, Resource, ResourceKind, is_extension};
 use crate::generated::RegisterControllerRecord;
 use crate::snapshot::METADATA_VERSION;
 use crate::{Broker, Image, MetadataVersion, Partition, Refused, upgrade};
 use std::collections::BTreeSet;
 use types::NodeId;
+
+/// The highest `vltava.version` that earlier releases stored during a live migration. This one stores none until its end.
+pub(crate) const FORMAT_BESIDE_KAFKA: i16 = 3;
+
+/// A feature that a broker adds to its registration if the active controller runs Kafka, which stores no format. It tells
+/// such a cluster from one of the first two releases, which stored none either.
+pub const KAFKA_CONTROLLER_MARKER: (&str, i16, i16) = ("vltava.kafka.controller", 0, 1);
+
+/// Whether Kafka releases before 4.4 lack this dynamic config.
+#[must_use]
+pub fn is_config_since_kafka_4_4(name: &str) -> bool {
+    ResourceKind::ALL.into_iter().find_map(|kind| config::find(kind, name)).is_some_and(|it| it.is_since_kafka_4_4)
+}
 
 /// A release of Kafka, identified by the highest `metadata.version` that it supports.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -48,7 +75,7 @@ impl KafkaRelease {
             ResourceKind::Broker => name == METADATA_HOME || name == crate::deletion_protection::BROKER_SETTING,
             ResourceKind::Group if self.is_before(MetadataVersion::KAFKA_4_0) => true,
             ResourceKind::Topic | ResourceKind::Group => {
-                let is_newer = self.is_before(MetadataVersion::KAFKA_4_4) && upgrade::is_config_since_kafka_4_4(name);
+                let is_newer = self.is_before(MetadataVersion::KAFKA_4_4) && is_config_since_kafka_4_4(name);
                 is_newer || is_extension(name)
             }
             ResourceKind::BrokerLogger | ResourceKind::ClientMetrics => false,
@@ -70,6 +97,12 @@ impl KafkaRelease {
 }
 
 impl Image {
+    /// Whether the cluster is native, and not beside Kafka in a live migration.
+    #[must_use]
+    pub fn is_native(&self) -> bool {
+        upgrade::stored_format(self).is_some_and(|format| format > FORMAT_BESIDE_KAFKA)
+    }
+
     /// The registered brokers, fenced or not, and those of `voters` that run Kafka.
     #[must_use]
     pub fn kafka_nodes(&self, voters: impl IntoIterator<Item = NodeId>) -> BTreeSet<NodeId> {
@@ -89,7 +122,7 @@ impl Image {
     /// Whether the partition's replicas report their logs for an election, and repair each other.
     #[must_use]
     pub fn compares_logs(&self, partition: &Partition) -> bool {
-        self.can_compare(partition) && self.require(upgrade::REPLICA_REPAIR).is_ok()
+        self.can_compare(partition) && self.is_native()
     }
 
     /// The replica that must pass a scrub before a reassignment may remove the others, which could have the only intact copy.
@@ -102,7 +135,7 @@ impl Image {
         remaining.filter(|_| is_due && self.compares_logs(partition))
     }
 
-    /// As `compares_logs`, regardless of the finalized level.
+    /// As `compares_logs`, in either mode.
     pub(crate) fn can_compare(&self, partition: &Partition) -> bool {
         partition.replicas.len() > 1 && !partition.replicas.iter().any(|node| self.is_kafka_broker(*node))
     }
@@ -119,17 +152,12 @@ impl Image {
 
     /// Whether the node's latest controller registration is Kafka's.
     ///
-    /// Registrations outlive their nodes, so pass only current voters. Build 9a06232 never registers as a controller and
-    /// cannot run beside Kafka, so where it runs, Kafka's registrations are left over from an offline migration. So is that
-    /// of a combined node whose unfenced broker runs Vltava.
+    /// Registrations outlive their nodes, so pass only current voters. That of a combined node is outdated if its unfenced
+    /// broker runs Vltava.
     #[must_use]
     pub fn is_kafka_controller(&self, id: NodeId) -> bool {
-        let supersedes = |broker: &Broker| match (broker.id == id, broker.fenced) {
-            (true, false) => broker.is_vltava(),
-            (true, true) | (false, false) => broker.is_early_release(),
-            (false, true) => false,
-        };
-        self.controller(id).is_some_and(|controller| !controller.is_vltava()) && !self.brokers().any(supersedes)
+        let is_outdated = self.broker(id).is_some_and(|broker| !broker.fenced && broker.is_vltava());
+        self.controller(id).is_some_and(|controller| !controller.is_vltava()) && !is_outdated
     }
 }
 

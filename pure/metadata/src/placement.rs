@@ -48,7 +48,8 @@ impl<'a> Placer<'a> {
     /// sound brokers, only those get leaders.
     pub fn place(
         &mut self,
-        (count, replication_factor): (i32, i16),
+        count: i32,
+        replication_factor: i16,
         living_only: bool,
         leader_rack: Option<&str>,
         rng: &mut Rng,
@@ -239,9 +240,8 @@ mod tests {
             let (cluster, rng) = (Cluster::new(&racks), &mut Rng::new(0));
             for (led, size) in (4..17).flat_map(|led| [1, 12, 12 * led].map(|size| (led, size))) {
                 let (mut placer, count) = (Placer::new(&cluster.image), i32::try_from(size).unwrap());
-                let all = Vec::from_iter(
-                    (0..12 * led / size).flat_map(|_| placer.place((count, 3), true, None, rng).unwrap()),
-                );
+                let all =
+                    Vec::from_iter((0..12 * led / size).flat_map(|_| placer.place(count, 3, true, None, rng).unwrap()));
                 assert!(most_and_distinct(all.iter().map(|it| &it[..2])).0 * 4 <= led, "{racks:?} {led} {size}");
                 assert_eq!(most_and_distinct(all.iter().flatten()), (3 * led, 12));
                 let (_, pairs) = most_and_distinct(all.iter().flat_map(|it| [(it[0], it[1]), (it[0], it[2])]));
@@ -258,7 +258,7 @@ mod tests {
         cluster.degrade(1);
         cluster.maintain(2);
         let (image, rng) = (&cluster.image, &mut Rng::new(0));
-        let mut place = |factor| Placer::new(image).place((8, factor), true, None, rng).expect("all four run");
+        let mut place = |factor| Placer::new(image).place(8, factor, true, None, rng).expect("all four run");
         assert!(place(2).iter().flatten().all(|node| node.0 > 2));
         assert!(place(4).iter().all(|replicas| replicas.len() == 4 && replicas[0].0 > 2));
         let created = |ids: &[i32]| {

@@ -15,7 +15,7 @@
 
 use crate::acl::Cidr;
 use crate::config::{Overrides, Settings};
-use crate::{Image, Partition, Record, Topic, cluster_state, upgrade};
+use crate::{Image, Partition, Record, Topic, cluster_state};
 use types::{NodeId, Text};
 
 /// A topic's setting: the rack whose replicas should lead.
@@ -64,8 +64,7 @@ pub(crate) fn leader_rack(configs: &Overrides) -> Option<&str> {
 /// Makes follower fetching the default of a new cluster, if its first broker has a rack.
 pub(crate) fn follower_fetching_record(created: &Image) -> Option<Record> {
     let has_racks = created.brokers().any(|broker| broker.is_vltava() && broker.rack.is_some());
-    let is_on = has_racks && created.require(upgrade::DEFAULT_FOLLOWER_FETCHING).is_ok();
-    is_on.then(|| cluster_state::record(FOLLOWER_FETCHING, Some(1)))
+    has_racks.then(|| cluster_state::record(FOLLOWER_FETCHING, Some(1)))
 }
 
 /// Parses `CIDR:RACK`. Both may contain colons, but a prefix length does not.

@@ -2,7 +2,7 @@
 
 use crate::api_error::refuse;
 use crate::config::{Overrides, Resource, ResourceKind, Settings, TopicConfig};
-use crate::{Image, KafkaRelease, Record, Refused, cluster_state, upgrade};
+use crate::{Image, KafkaRelease, Record, Refused, cluster_state};
 use bytes::Bytes;
 use types::Text;
 
@@ -49,7 +49,7 @@ impl Image {
     #[must_use]
     pub fn allows_remote_storage(&self) -> bool {
         let is_mixed = self.kafka_brokers().any(|broker| !broker.fenced);
-        self.require(upgrade::REMOTE_STORAGE).is_ok() && (!is_mixed || self.owns_tiered_topics())
+        self.has_run_vltava() && (!is_mixed || self.owns_tiered_topics())
     }
 
     /// How long objects stay after their records were removed.
@@ -83,8 +83,7 @@ pub fn borrowed_record() -> Record {
 }
 
 pub(crate) fn default_grace_record(image: &Image) -> Option<Record> {
-    let is_new = !image.has_used_bucket() && image.require(upgrade::RESTORE_POINTS).is_ok();
-    is_new.then(|| cluster_state::long_record(DEFAULT_GRACE, Some(DEFAULT_GRACE_MS)))
+    (!image.has_used_bucket()).then(|| cluster_state::long_record(DEFAULT_GRACE, Some(DEFAULT_GRACE_MS)))
 }
 
 /// Keeps `owns_tiered_topics` in step with the records that led from `before` to `after`.
@@ -143,7 +142,8 @@ pub(crate) fn check_change(
     settings: &Settings,
     kafka: Option<KafkaRelease>,
     resource: &Resource,
-    (current, next): (&Overrides, &Overrides),
+    current: &Overrides,
+    next: &Overrides,
 ) -> Result<(), Refused> {
     if resource.kind != ResourceKind::Topic || is_tiered(current) == is_tiered(next) {
         return Ok(());

@@ -160,10 +160,7 @@ impl Storage {
             start_offset: zero,
             cleaned_to: zero,
         };
-        let recover = || {
-            let evidence = Evidence { is_takeover: disk.exists(log::kafka::TAKEOVER_MARKER), ..Evidence::default() };
-            recovery().run(evidence, &SegmentList::default(), None)
-        };
+        let recover = || recovery().run(Evidence::default(), &SegmentList::default(), None);
         let mut reserve = Reserve::find(disk.clone());
         let (log, report) = reserve.retry_when_full(recover).map_err(|error| match error {
             log::Error::Corrupt { .. } => Unloaded::Damaged(error.to_string()),

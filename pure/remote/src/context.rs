@@ -59,8 +59,6 @@ pub(crate) struct Shared {
     pub now: Now,
     /// The broker is about to stop, so every upload is due.
     pub is_flushing: bool,
-    /// See `Manager::allow_small_uploads`.
-    pub allows_small_uploads: bool,
     pub started_at: Instant,
     pub metadata_offset: u64,
     /// The prefix of this shard's temporary file names.

@@ -46,7 +46,6 @@ impl Manager {
             tuning: Tuning::default(),
             now,
             is_flushing: false,
-            allows_small_uploads: false,
             started_at: now.at,
             metadata_offset: 0,
             file_prefix: format!(".vltava_download_{shard}_"),
@@ -71,11 +70,6 @@ impl Manager {
     /// `metadata_offset` is that of an image with every topic that is driven from now on.
     pub fn configure(&mut self, tuning: Tuning, metadata_offset: u64) {
         (self.shared.tuning, self.shared.metadata_offset) = (tuning, metadata_offset);
-    }
-
-    /// Lets an upload of up to one chunk take fewer requests, in a way that releases before `vltava.version` 5 do not support.
-    pub fn allow_small_uploads(&mut self, is_allowed: bool) {
-        self.shared.allows_small_uploads = is_allowed;
     }
 
     #[must_use]

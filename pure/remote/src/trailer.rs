@@ -1,6 +1,6 @@
 //! The index of a small segment, stored after the records in its only data object, which saves a write.
 //!
-//! From `vltava.version` 5, a segment of up to 4 MiB gets a trailer, at the position `BYTES` of its entry in the
+//! A segment of up to 4 MiB gets a trailer, at the position `BYTES` of its entry in the
 //! manifest. Its index still has an object of its own if it is above 1 MiB, or if the segment has transaction markers,
 //! whose outcomes must survive the loss of one object. A manifest does not say where an index is, so a reader tries the
 //! trailer first. Empty lines pad a trailer to a multiple of 509 bytes, so that a listing still shows a truncation.

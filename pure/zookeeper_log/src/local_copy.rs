@@ -29,7 +29,7 @@ impl LocalCopy {
         self.encode_as(FORMAT)
     }
 
-    /// A later frame, which never passes for the snapshot if that is lost. Releases before `vltava.version` 4 stop at it.
+    /// A later frame, which never passes for the snapshot if that is lost.
     #[must_use]
     pub fn encode_continuation(&self) -> Bytes {
         self.encode_as(CONTINUATION)

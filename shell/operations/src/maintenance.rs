@@ -102,7 +102,7 @@ async fn alter(session: &dyn AdminSession, request: AlterMaintenance) -> Result<
     match session.client().alter_maintenance(request).await {
         Err(error) if error == Error::Unsupported || error.code() == Some(ErrorCode::UNSUPPORTED_VERSION) => {
             Err(OperationError::failed(format!(
-                "maintenance needs vltava.version 5 and no Kafka nodes; see `vltava cluster upgrade`. Until then, use \
+                "maintenance needs a cluster without Kafka nodes. Until then, use \
                  `vltava broker can-stop {}`",
                 request.node
             )))

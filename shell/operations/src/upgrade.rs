@@ -12,23 +12,17 @@ pub const FEATURE: &str = "vltava.version";
 #[derive(Clone, Copy, Debug)]
 pub struct Levels {
     pub supported: i16,
-    /// None for a release that predates the upgrade gate.
-    pub finalized: Option<i16>,
+    /// 0 during a live migration from Kafka, and until the broker has loaded the metadata.
+    pub finalized: i16,
 }
 
 /// All registered brokers; None for one that is fenced or does not respond.
 pub struct Status(pub BTreeMap<NodeId, Option<Levels>>);
 
 impl Levels {
-    /// None for a broker that is not Vltava. Releases without the gate advertise `group.version` with only level 0,
-    /// which Kafka never does.
+    /// None for a broker that lacks the feature.
     fn of(described: &Features) -> Option<Levels> {
-        if let Some(gate) = described.features.get(FEATURE) {
-            return Some(Levels { supported: gate.supported.1, finalized: Some(gate.level) });
-        }
-        let lacks = |name: &str| described.features.get(name).is_some_and(|feature| feature.supported == (0, 0));
-        let supported = if lacks("transaction.version") { 1 } else { 2 };
-        lacks("group.version").then_some(Levels { supported, finalized: None })
+        described.features.get(FEATURE).map(|it| Levels { supported: it.supported.1, finalized: it.level })
     }
 }
 
@@ -42,8 +36,11 @@ impl Status {
         let responses = all(roster.brokers.iter().map(describe)).await;
         let mut brokers = BTreeMap::new();
         for (node, response) in roster.brokers.iter().map(|registered| registered.broker.node).zip(responses) {
-            let foreign =
-                || OperationError::failed(format!("broker {node} does not run Vltava: use `vltava cluster features`"));
+            let foreign = || {
+                OperationError::failed(format!(
+                    "broker {node} runs Apache Kafka, or Vltava 0.2 or older: use `vltava cluster features`"
+                ))
+            };
             brokers.insert(node, response.map(|features| Levels::of(&features).ok_or_else(foreign)).transpose()?);
         }
         Ok(Status(brokers))
@@ -54,7 +51,7 @@ impl Status {
     }
 
     pub fn finalized(&self) -> Option<i16> {
-        self.running().filter_map(|levels| levels.finalized).max()
+        self.running().map(|levels| levels.finalized).max().filter(|format| *format > 0)
     }
 
     pub fn blocker(&self, target: i16) -> Option<String> {
@@ -63,9 +60,7 @@ impl Status {
                 "broker {node} is not running (start it, or run `vltava broker unregister {node}` if it was \
                  decommissioned)"
             )),
-            Some(levels) if levels.supported < target || levels.finalized.is_none() => {
-                Some(format!("broker {node} is not upgraded"))
-            }
+            Some(levels) if levels.supported < target => Some(format!("broker {node} is not upgraded")),
             None | Some(_) => None,
         };
         let reasons: Vec<String> = self.0.iter().filter_map(reason).collect();

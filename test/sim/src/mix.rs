@@ -19,7 +19,7 @@ pub enum Part {
     Reassignments,
     /// All topics are uploaded to a bucket that fails, and some are tiered.
     Tiering,
-    /// The cluster starts at the previous level, and is upgraded under the faults.
+    /// The cluster starts at the previous format, and is upgraded under the faults.
     Upgrade,
     ZooKeeper,
     /// Between log directories.

@@ -5,9 +5,9 @@ use super::disclosure::Disclosure;
 use super::{ControllerOp, Outcome, Request, Shard, ShardOp, Step};
 use crate::interface::condition::MaintenanceRequest;
 use ::metadata::acl::Operation;
+use ::metadata::capability;
 use ::metadata::controller::{Reply, Reserved};
 use ::metadata::stop_check::Objection;
-use ::metadata::upgrade;
 use types::{ErrorCode, NodeId, Text};
 use wire::alter_maintenance_response::MaintenanceReason;
 use wire::{AlterMaintenanceRequest, AlterMaintenanceResponse};
@@ -31,7 +31,7 @@ pub(crate) fn start(shard: &mut Shard, request: Request, body: AlterMaintenanceR
 }
 
 fn operation(shard: &Shard, body: &AlterMaintenanceRequest) -> ShardOp {
-    if let Err(refused) = shard.context.image.require(upgrade::CONDITIONS) {
+    if let Err(refused) = shard.context.image.require(capability::MAINTENANCE) {
         return ShardOp::refused(refused.code, refused.message);
     }
     let Some(duration_ms) = u64::try_from(body.duration_ms).ok().filter(|ms| *ms <= DURATION_DAYS_MAX * 86_400_000)

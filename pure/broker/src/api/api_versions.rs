@@ -35,12 +35,13 @@ pub(crate) fn start(shard: &mut Shard, request: Request, body: ApiVersionsReques
         unknown_tagged_fields.push(ECHO_TAG, padding.slice(..padding.len().min(ECHOED_BYTES_MAX)));
     }
     let (image, gate) = (&shard.context.image, Text::from_static(upgrade::FEATURE));
-    // A node that has not loaded the metadata knows no finalized level.
-    let level = image.features().next().map(|_| (&gate, image.finalized_level()));
+    let has_metadata = image.features().next().is_some();
+    // Beside Kafka, no format is stored. Vltava's client then does not send the requests that need a native cluster.
+    let format = image.is_native().then(|| (&gate, image.format()));
     // Kafka records this feature in the quorum's control records, which the image lacks.
     let kraft = Text::from_static("kraft.version");
-    let is_implied = level.is_some() && shard.membership.has_dynamic_quorum && image.feature(&kraft).is_none();
-    let features = image.features().chain(is_implied.then_some((&kraft, 1))).chain(level);
+    let is_implied = has_metadata && shard.membership.has_dynamic_quorum && image.feature(&kraft).is_none();
+    let features = image.features().chain(is_implied.then_some((&kraft, 1))).chain(format);
     let response = ApiVersionsResponse {
         api_keys: advertised(shard, request.slot.connection, request.version),
         supported_features: upgrade::local_features(&shard.context.given)
@@ -54,7 +55,7 @@ pub(crate) fn start(shard: &mut Shard, request: Request, body: ApiVersionsReques
             })
             .collect(),
         // Java clients keep the features of the highest epoch that any node has reported.
-        finalized_features_epoch: if level.is_some() { image.offset } else { -1 },
+        finalized_features_epoch: if has_metadata { image.offset } else { -1 },
         finalized_features: features
             .map(|(name, level)| FinalizedFeatureKey {
                 name: name.clone(),

@@ -381,10 +381,6 @@ pub(super) fn refuse_unless_node(shard: &mut Shard, request: &Request) -> Option
     if shard.authorization.authorizer().is_some() || shard.policies.may_be_node(request.slot.connection, &requester) {
         return None;
     }
-    if shard.context.image.require(::metadata::upgrade::NODE_PRINCIPALS).is_err() {
-        shard.policies.tolerate(request.slot.connection, requester.principal.clone());
-        return None;
-    }
     shard.context.metrics.error(request.key, ErrorCode::CLUSTER_AUTHORIZATION_FAILED);
     Some(Step::Close(format!(
         "{} sent a {:?} request that is only for nodes; if it is a node, add it to super.users",

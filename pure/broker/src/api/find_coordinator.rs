@@ -9,7 +9,7 @@ use super::{Request, Shard, Step};
 use crate::coordinators::{Groups, Transactions, share_state};
 use ::metadata::acl::{Operation, ResourceType};
 use ::metadata::names::{CONSUMER_OFFSETS, SHARE_GROUP_STATE, TRANSACTION_STATE};
-use ::metadata::{GroupProtocol, Refused, upgrade};
+use ::metadata::{GroupProtocol, Refused};
 use coordinator::share_state::Key;
 use types::{ErrorCode, Text, TopicPartition};
 use wire::find_coordinator_response::Coordinator;
@@ -104,7 +104,6 @@ fn locate(shard: &Shard, request: &Request, key_type: i8, key: &Text) -> Result<
         }
         TRANSACTION => {
             caller.may(shard, Operation::Describe, ResourceType::TransactionalId, key).map_err(denied)?;
-            context.image.require(upgrade::TRANSACTIONS)?;
             Ok(Transactions::partition(context, key))
         }
         SHARE if request.version >= SHARE_VERSION_MIN => {

@@ -12,7 +12,6 @@ use crate::interface::operation::{Acknowledge, Claim};
 use ::metadata::acl::{Operation, ResourceType};
 use ::metadata::names::is_internal;
 use ::metadata::quotas::Limit;
-use ::metadata::upgrade::TRANSACTIONS;
 use bytes::Bytes;
 use record::{Codec, Header, Rejected};
 use types::codec::{DecodeError, Reader, Writer};
@@ -108,7 +107,7 @@ fn refuse(shard: &Shard, caller: &Caller, body: &ProduceRequest) -> Option<(Erro
     // A transaction that no coordinator ends would block `read_committed` consumers forever.
     let (code, message) = match &body.transactional_id {
         Some(id) => match caller.may(shard, Operation::Write, ResourceType::TransactionalId, id) {
-            Ok(()) => return shard.context.image.require(TRANSACTIONS).err().map(|gated| (gated.code, gated.message)),
+            Ok(()) => return None,
             Err(code) => (code, "not authorized to write with this transactional id"),
         },
         None => (

@@ -5,7 +5,6 @@ use crate::coordinators::Transactions;
 use crate::interface::ConnId;
 use crate::membership::producer_ids;
 use ::metadata::controller::Reply as Decided;
-use ::metadata::upgrade::TRANSACTIONS;
 use coordinator::machine::Producer;
 use coordinator::transaction::command::AddPartitions;
 use coordinator::transaction::{Command, NamedPartition, Reply};
@@ -54,9 +53,6 @@ pub(super) fn coordinate(
     command: Command,
     then: impl FnOnce(&mut Shard, Result<Reply, ErrorCode>) -> Step + Send + 'static,
 ) -> Step {
-    if let Err(gated) = shard.context.image.require(TRANSACTIONS) {
-        return then(shard, Err(gated.code));
-    }
     let (shard_op, id, again) = (Transactions::shard_op(&shard.context, id, command.clone()), id.clone(), command);
     Step::one(shard_op, move |shard, outcome| match outcome {
         Outcome::Transaction(Reply::WantsProducerId) => with_producer_id(shard, move |shard, fresh| match fresh {

@@ -9,7 +9,6 @@ use super::{Outcome, Request, Shard, ShardOp, Step};
 use crate::coordinators::Groups;
 use ::metadata::acl::{Operation, ResourceType};
 use ::metadata::names::CONSUMER_OFFSETS;
-use ::metadata::upgrade::TRANSACTIONS;
 use coordinator::group::command::{
     Command, CommitPartition, CommitTopic, Generation, OffsetCommit, OffsetCommitReply, Reply,
 };
@@ -27,8 +26,7 @@ pub(crate) fn start(shard: &mut Shard, request: Request, body: TxnOffsetCommitRe
     let caller = Caller::of(shard, &request);
     let allowed = caller
         .may(shard, Operation::Write, ResourceType::TransactionalId, &body.transactional_id)
-        .and_then(|()| caller.may(shard, Operation::Read, ResourceType::Group, &body.group_id))
-        .and_then(|()| shard.context.image.require(TRANSACTIONS).map_err(|gated| gated.code));
+        .and_then(|()| caller.may(shard, Operation::Read, ResourceType::Group, &body.group_id));
     for mut topic in body.topics {
         let may = allowed
             .and_then(|()| resolve_name(shard, &request, &mut topic))

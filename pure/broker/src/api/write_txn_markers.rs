@@ -10,7 +10,6 @@ use crate::coordinators::txn_markers::leader_epochs;
 use crate::interface::operation::Marker;
 use crate::interface::rpc::{DECIDED_AT_TAG, LEADER_EPOCHS_TAG, tagged};
 use ::metadata::acl::Operation;
-use ::metadata::upgrade::TRANSACTIONS;
 use types::{ErrorCode, LeaderEpoch, PartitionIndex, Timestamp, TopicId};
 use wire::write_txn_markers_request::{WritableTxnMarker, WritableTxnMarkerTopic};
 use wire::write_txn_markers_response::{
@@ -24,7 +23,6 @@ const COMMIT_MS: u64 = 9_000;
 pub(crate) fn start(shard: &mut Shard, request: Request, body: WriteTxnMarkersRequest) -> Step {
     let by = shard.context.now.at.plus_ms(COMMIT_MS);
     let allowed = Caller::of(shard, &request).may_on_cluster_or(shard, Operation::ClusterAction, Operation::Alter);
-    let allowed = allowed.and_then(|()| shard.context.image.require(TRANSACTIONS).map_err(|gated| gated.code));
     let mut shard_ops = Vec::new();
     for entry in &body.markers {
         let fields = &entry.unknown_tagged_fields;

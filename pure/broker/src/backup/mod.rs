@@ -85,7 +85,7 @@ impl Active {
         if written.is_some() && !is_urgent && !self.uploads.needs_review(now.at, tuning.backup_interval_ms()) {
             return None;
         }
-        let is_reported = context.image.require(metadata::upgrade::RESTORE_POINTS).is_ok();
+        let is_reported = context.image.is_native();
         let inventory = if is_reported { self.uploads.inventory(&context.image, now) } else { Default::default() };
         if let Some((_, written_at)) = written {
             // Clock readings vary a little, even while a partition makes no progress.
@@ -276,10 +276,9 @@ impl Backups {
             ),
             (None, _) => None,
             (Some(_), _) if context.image.brokers().next().is_none() => None,
-            (Some(_), _) if !context.image.allows_remote_storage() => note(
-                "remote_storage_off",
-                "nothing is uploaded until the upgrade is finalized and no broker runs Kafka".to_owned(),
-            ),
+            (Some(_), _) if !context.image.allows_remote_storage() => {
+                note("remote_storage_off", "nothing is uploaded while a broker runs Kafka".to_owned())
+            }
             (Some(_), _) if context.image.borrows_bucket() => note(
                 "remote_read_only",
                 "nothing is uploaded, because this cluster was restored with --read-only".to_owned(),

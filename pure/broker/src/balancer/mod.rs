@@ -24,12 +24,12 @@ use crate::interface::Level;
 use crate::interface::balancer::{LoadReport, PlanView, Remaining};
 use crate::interface::job::{Job, JobFor};
 use crate::interface::metrics::HealthIssue;
+use metadata::Image;
 use metadata::balancer::{
     Absent, Load, Mode, Move, Orders, Plan, Policy, Reason, ReplicaLoad, Situation, absence, started,
 };
 use metadata::condition::Condition;
 use metadata::cordon::is_cordoned;
-use metadata::{Image, upgrade};
 use progress::{Pace, Progress};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -113,9 +113,8 @@ pub(crate) fn pause(image: &Image, voters: impl IntoIterator<Item = NodeId>) -> 
     if !image.kafka_nodes(voters).is_empty() {
         return Some("nothing moves while the cluster has Kafka nodes");
     }
-    let level = image.finalized_level();
-    let is_upgrading =
-        image.require(upgrade::BALANCER).is_err() || image.brokers().any(|it| it.supported_level() > level);
+    let format = image.format();
+    let is_upgrading = !image.is_native() || image.brokers().any(|it| it.supported_format() > format);
     is_upgrading.then_some("nothing moves until the upgrade is finalized; see `vltava cluster upgrade`")
 }
 

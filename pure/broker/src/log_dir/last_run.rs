@@ -3,7 +3,7 @@
 use super::kafka_checkpoints::{File, START_OFFSETS};
 use super::scan::ReplicaDir;
 use super::state::{self, StateFile, Unreadable};
-use super::{CheckpointRow, Format, Freshness, MetaProperties, Recovery, Scan, State, replica_dirs};
+use super::{CheckpointRow, Freshness, MetaProperties, Recovery, Scan, State, replica_dirs};
 use log::Trust;
 use metadata::controller::LastStop;
 use std::collections::BTreeMap;
@@ -97,17 +97,9 @@ impl LastRun {
 /// The state that a directory's files describe.
 pub(super) struct Found {
     pub state: State,
-    pub format: Format,
     /// Kafka has run since Vltava last did. It neither updates nor removes Vltava's files, so they are outdated.
     pub has_kafka_run: bool,
     pub warnings: Vec<String>,
-}
-
-impl Found {
-    /// Markers would make the next start trust these rows.
-    pub fn is_rebuilt(&self) -> bool {
-        self.format == Format::Markers && self.state.replicas.iter().any(|row| row.freshness == Freshness::Rebuilt)
-    }
 }
 
 /// Whether another broker has a replica of the partition, from which this one can learn its log start offset.
@@ -118,7 +110,6 @@ pub(super) fn find(scan: &Scan, properties: &MetaProperties, is_replicated: IsRe
     let has_kafka_run = has_kafka_run(scan);
     let malformed = |name| format!("{} is malformed, and will be rewritten", scan.overview.path(name));
     let mut warnings: Vec<String> = scan.checkpoints.malformed().map(malformed).collect();
-    let format = if matches!(scan.state_file, Some(Ok(_))) { Format::StateFile } else { Format::Markers };
     let mut header = match &scan.state_file {
         Some(Ok(file)) if !has_kafka_run => {
             check_owner(scan, properties, file)?;
@@ -133,7 +124,7 @@ pub(super) fn find(scan: &Scan, properties: &MetaProperties, is_replicated: IsRe
                     .for_each(|row| row.freshness = Freshness::Running);
                 warnings.push(warning);
             }
-            return Ok(Found { state, format, has_kafka_run, warnings });
+            return Ok(Found { state, has_kafka_run, warnings });
         }
         Some(Ok(file)) => file.state.header.clone(),
         Some(Err(Unreadable::UnknownFormat)) if !has_kafka_run => {
@@ -168,7 +159,7 @@ pub(super) fn find(scan: &Scan, properties: &MetaProperties, is_replicated: IsRe
         let problem = if scan.state_file.is_some() { "damaged" } else { "missing" };
         warnings.push(format!("{path} is {problem}; rebuilding it from Kafka's checkpoint files"));
     }
-    Ok(Found { state: State { header, replicas }, format, has_kafka_run, warnings })
+    Ok(Found { state: State { header, replicas }, has_kafka_run, warnings })
 }
 
 fn has_markers(scan: &Scan) -> bool {

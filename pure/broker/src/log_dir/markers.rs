@@ -1,10 +1,7 @@
-//! Migration: the marker files that hold a directory's state below `vltava.version` 4. Only this module knows them.
-//!
-//! They are written until the upgrade is finalized, so that an older release can still run. The state file then replaces them.
+//! Reads the marker files in which formats 1 to 3 held a directory's state. The first state file replaces them.
 
 use super::scan::ReplicaDir;
-use super::{Header, Joining, Recovery, State};
-use log::kafka::TAKEOVER_MARKER as TAKEOVER;
+use super::{Header, Joining, Recovery};
 use log::{Disk, DiskResult, DynDisk};
 use std::collections::{BTreeMap, BTreeSet};
 use types::{Text, TopicId, Uuid};
@@ -12,6 +9,7 @@ use types::{Text, TopicId, Uuid};
 /// The ids of the topics in Kafka's checkpoints. While it exists, the markers are current even beside a state file.
 pub(super) const TOPICS: &str = ".vltava_topics";
 const BOOT: &str = ".vltava_boot";
+const TAKEOVER: &str = ".vltava_takeover";
 const DIRECTORIES: &str = ".vltava_directories";
 const NEWCOMER: &str = ".vltava_newcomer";
 const REPLACING: &str = ".vltava_replacing_voter";
@@ -54,25 +52,6 @@ impl Markers {
     }
 }
 
-/// Call it after Kafka's checkpoints are written. With older ids, the offsets of a new topic are ignored, which is safe.
-pub(super) fn write(disk: &DynDisk, State { header, replicas }: &State) -> DiskResult<()> {
-    let set = |name, contents: Option<Vec<u8>>| match contents {
-        Some(bytes) => super::write(disk, name, &bytes),
-        None => super::remove(disk, name),
-    };
-    let with_ids = replicas.iter().filter(|row| !row.partition.topic.is_zero());
-    let topics = encode_ids(&with_ids.map(|row| (row.topic.clone(), row.partition.topic)).collect());
-    match header.recovery {
-        Recovery::Pending => set(BOOT, None)?,
-        Recovery::Takeover => set(BOOT, None).and_then(|()| set(TAKEOVER, Some(Vec::new())))?,
-        Recovery::Done(boot_id) => set(TAKEOVER, None).and_then(|()| set(BOOT, Some(boot_id.to_string().into())))?,
-    }
-    set(TOPICS, Some(topics))?;
-    set(DIRECTORIES, (!header.directories.is_empty()).then(|| encode_ids(&header.directories)))?;
-    set(REPLACING, (header.joining == Joining::Replacing).then(Vec::new))?;
-    set(NEWCOMER, (header.joining == Joining::Newcomer).then(Vec::new))
-}
-
 pub(super) fn remove(disk: &DynDisk) -> DiskResult<()> {
     [TOPICS, BOOT, TAKEOVER, DIRECTORIES, NEWCOMER, REPLACING]
         .into_iter()
@@ -92,8 +71,4 @@ fn read_ids(disk: &DynDisk, name: &str) -> DiskResult<Option<BTreeMap<Text, Uuid
 pub(super) fn decode_ids(bytes: &[u8]) -> BTreeMap<Text, Uuid> {
     let pair = |line: &str| line.split_once(' ').and_then(|(id, name)| Some((Text::from(name), Uuid::parse(id)?)));
     String::from_utf8_lossy(bytes).lines().filter_map(pair).collect()
-}
-
-fn encode_ids(ids: &BTreeMap<Text, Uuid>) -> Vec<u8> {
-    ids.iter().map(|(name, id)| format!("{id} {name}\n")).collect::<String>().into_bytes()
 }

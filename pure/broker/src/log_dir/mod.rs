@@ -8,7 +8,7 @@
 //!
 //! Kafka ignores the files with `vltava` in their name, and leaves them in place. So `last_run` detects that Kafka has
 //! used the directory, and the state is then rebuilt from Kafka's checkpoints. Those are otherwise read only without a
-//! state file, or below `vltava.version` 4.
+//! state file.
 //!
 //! | File | Content |
 //! |---|---|
@@ -16,7 +16,7 @@
 //! | `.vltava_state` | The directory's identity, the boot id, and each replica's topic id, offsets and segment list |
 //! | `*-offset-checkpoint` | The high watermarks, recovery points, log start offsets and cleaner offsets, for Kafka |
 //! | `.kafka_cleanshutdown` | The broker epoch, between a clean shutdown and the next start |
-//! | `.vltava_{topics,boot,directories,takeover,newcomer,replacing_voter}` | The state below `vltava.version` 4 |
+//! | `.vltava_{topics,boot,directories,takeover,newcomer,replacing_voter}` | The state in formats 1 to 3, until the first state file |
 //! | `TOPIC-PARTITION/` | A replica; `log::names` lists its files |
 //! | `TOPIC-PARTITION.ID-{future,delete,stray}/` | The copy of a move, a deleted replica and a stray one |
 //!
@@ -55,7 +55,7 @@ pub(crate) use scan::{Overview, Scan, has_metadata_log};
 pub use scan::{stored_damaged_replicas, stored_topic_ids};
 pub(crate) use shutdown_marker::{Shutdown, mark_stopped};
 pub(crate) use startup::{Owner, Refusal, Startup};
-pub(crate) use state::{Format, Header, Joining, Recovery, State};
+pub(crate) use state::{Header, Joining, Recovery, State};
 pub(crate) use step::{Step, apply};
 
 use log::{Disk, DiskResult, DynDisk, ErrorKind};

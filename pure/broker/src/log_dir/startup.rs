@@ -2,7 +2,7 @@
 
 use super::kafka_checkpoints::File;
 use super::last_run::{self, Found};
-use super::{Format, Header, IsReplicated, Joining, LastRun, MetaProperties, Scan, State, Step, replica_dirs, state};
+use super::{Header, IsReplicated, Joining, LastRun, MetaProperties, Scan, State, Step, replica_dirs, state};
 use log::Trust;
 use std::collections::{BTreeMap, BTreeSet};
 use types::{NodeId, Rng, Text, TopicId, Uuid};
@@ -117,7 +117,7 @@ impl<'a> Startup<'a> {
     }
 
     pub fn steps(&self) -> Vec<Step> {
-        let (scan, format) = (self.scan, self.found.format);
+        let (scan, has_state_file) = (self.scan, matches!(self.scan.state_file, Some(Ok(_))));
         let state = || State { header: self.header.clone(), replicas: self.found.state.replicas.clone() };
         let mut steps = Vec::from_iter(self.must_catch_up.then_some(Step::BeginCatchUp));
         steps.extend((self.must_catch_up && !self.is_new()).then_some(Step::BeginRepair));
@@ -127,11 +127,11 @@ impl<'a> Startup<'a> {
         let has_leftovers = self.is_new() && (scan.state_file.is_some() || scan.markers.topics.is_some());
         if self.found.has_kafka_run {
             let replicas = scan.replicas.iter().map(|dir| dir.name.clone()).collect();
-            steps.push(Step::TakeOver { format, state: state(), replicas });
-        } else if self.header != self.found.state.header && !self.found.is_rebuilt() || has_leftovers {
-            steps.push(Step::WriteState(format, state()));
+            steps.push(Step::TakeOver { state: state(), replicas });
+        } else if self.header != self.found.state.header || has_leftovers {
+            steps.push(Step::WriteState(state()));
         }
-        if format == Format::Markers && !matches!(scan.checkpoints.start_offsets, File::Valid(_)) {
+        if !has_state_file && !matches!(scan.checkpoints.start_offsets, File::Valid(_)) {
             steps.push(Step::CreateStartOffsets);
         }
         // A directory is new until it has this file, so it comes after everything that a new one needs.
@@ -154,9 +154,7 @@ fn unformatted(scan: &Scan) -> Result<Found, Refusal> {
         Some(Err(_)) | None => "the node's cluster.id and node.id".to_owned(),
     };
     match scan.first_log() {
-        None => {
-            Ok(Found { state: State::default(), format: Format::Markers, has_kafka_run: false, warnings: Vec::new() })
-        }
+        None => Ok(Found { state: State::default(), has_kafka_run: false, warnings: Vec::new() }),
         Some(dir) => Err(Refusal::Damaged(format!(
             "{} is missing, but the directory holds {}. Restore the file, or write it with version=1 and {ids}; nothing \
              was changed",

@@ -11,14 +11,6 @@ use types::{NodeId, Offset, PartitionIndex, Text, TopicPartition, Uuid};
 pub(super) const FILE: &str = ".vltava_state";
 const VERSION: &str = "version 1";
 
-/// How the state is stored.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Format {
-    /// In marker files and Kafka's checkpoints, so that older releases can read it.
-    Markers,
-    StateFile,
-}
-
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct State {
     pub header: Header,
@@ -79,15 +71,10 @@ pub(super) enum Unreadable {
 }
 
 impl State {
-    /// Stores the state durably in this format, and removes the other. Kafka's checkpoints are not written.
-    pub(super) fn write(&self, disk: &DynDisk, format: Format) -> DiskResult<()> {
-        match format {
-            Format::Markers => markers::write(disk, self).and_then(|()| super::remove(disk, FILE)),
-            Format::StateFile => {
-                super::write(disk, FILE, &self.encode(kafka_checkpoints::start_offsets_crc(disk)?))?;
-                markers::remove(disk)
-            }
-        }
+    /// Stores the state durably, and removes the markers of an older release. Kafka's checkpoints are not written.
+    pub(super) fn write(&self, disk: &DynDisk) -> DiskResult<()> {
+        super::write(disk, FILE, &self.encode(kafka_checkpoints::start_offsets_crc(disk)?))?;
+        markers::remove(disk)
     }
 
     fn encode(&self, previous_start_offsets_crc: u32) -> Vec<u8> {

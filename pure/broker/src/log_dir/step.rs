@@ -1,6 +1,6 @@
 //! The steps of a plan for a log directory, and the only function that performs them.
 
-use super::{Format, MetaProperties, State, kafka_checkpoints, markers, replica_dirs, shutdown_marker, state};
+use super::{MetaProperties, State, kafka_checkpoints, markers, replica_dirs, shutdown_marker, state};
 use log::kafka::{has_padded_indexes, mark_inherited, trim_time_index};
 use log::{Disk, DiskError, DiskResult, DynDisk, ErrorKind};
 use std::fmt;
@@ -14,11 +14,10 @@ pub(crate) enum Step {
     BeginCatchUp,
     /// The directory has lost its metadata log, but is still the one that the quorum counts on.
     BeginRepair,
-    WriteState(Format, State),
+    WriteState(State),
     /// Records that Kafka wrote `replicas` last, and then removes the padding that shows it. A second takeover would apply Vltava's
     /// checkpoints by name, also to a topic that was created again.
     TakeOver {
-        format: Format,
         state: State,
         replicas: Vec<String>,
     },
@@ -68,8 +67,8 @@ pub(crate) fn apply(disk: &DynDisk, steps: &[Step]) -> DiskResult<()> {
         Step::WriteProperties(properties) => super::write(disk, MetaProperties::FILE, &properties.encode()),
         Step::BeginRepair => quorum::begin_repair(disk),
         Step::BeginCatchUp => super::write(disk, quorum::CATCHING_UP, &[]),
-        Step::WriteState(format, state) => state.write(disk, *format),
-        Step::TakeOver { format, state, replicas } => take_over(disk, *format, state, replicas),
+        Step::WriteState(state) => state.write(disk),
+        Step::TakeOver { state, replicas } => take_over(disk, state, replicas),
         Step::CreateStartOffsets => kafka_checkpoints::create_start_offsets(disk).or_else(unless_full),
         Step::RemoveShutdownMarker => super::remove(disk, shutdown_marker::FILE),
         Step::RestoreTopicId { name, topic } => replica_dirs::write_topic_id(disk, name, *topic).or_else(unless_full),
@@ -82,7 +81,7 @@ fn unless_full(error: DiskError) -> DiskResult<()> {
     if error.kind == ErrorKind::Full { Ok(()) } else { Err(error) }
 }
 
-fn take_over(disk: &DynDisk, format: Format, state: &State, replicas: &[String]) -> DiskResult<()> {
+fn take_over(disk: &DynDisk, state: &State, replicas: &[String]) -> DiskResult<()> {
     // Any other error is left to the replica's recovery.
     let fail_if_padded =
         |name, error| if has_padded_indexes(disk, name).unwrap_or(false) { unless_full(error) } else { Ok(()) };
@@ -93,7 +92,7 @@ fn take_over(disk: &DynDisk, format: Format, state: &State, replicas: &[String])
             Err(error) => fail_if_padded(name, error)?,
         }
     }
-    if let Err(error) = state.write(disk, format) {
+    if let Err(error) = state.write(disk) {
         // Without Vltava's files, the next start also reads Kafka's.
         unless_full(error)?;
         return markers::forget_replicas(disk).and_then(|()| super::remove(disk, state::FILE));

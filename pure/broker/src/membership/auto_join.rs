@@ -85,9 +85,6 @@ impl Membership {
     pub(crate) fn consider_voting(&mut self, context: &mut Context) {
         context.reset_timer(&mut self.auto_join.wake_at, context.now.at.plus_ms(INTERVAL_MS), Deadline::AutoJoin);
         self.register_controller(context);
-        if self.image_known {
-            self.check_releases(context);
-        }
         // Until then its voter set may be an old one, and another running node may own its id.
         if !self.is_serving() {
             types::mark!(

@@ -17,7 +17,7 @@ use metadata::controller::{
     Command, CreatedTopic, ElectionWait, Heartbeat, HeartbeatReply, IsrChange, LastStop, LogReport, NewTopic,
     PartitionState, ProducerIds, Reply, auto_topic,
 };
-use metadata::{Broker, Image, Refused, upgrade};
+use metadata::{Broker, Image, Refused};
 use replica::IsrProposal;
 use std::collections::BTreeMap;
 use std::task::Poll::{self, Pending, Ready};
@@ -195,7 +195,7 @@ impl Membership {
                 Ok(response) => response,
                 Err(error) => return context.done.push((to, failed(&error))),
             };
-            let (name, min, max) = upgrade::KAFKA_CONTROLLER_MARKER;
+            let (name, min, max) = metadata::KAFKA_CONTROLLER_MARKER;
             if probe::is_kafka_controller(&response) && broker.features.iter().all(|(known, ..)| known != name) {
                 broker.features.push((Text::from_static(name), min, max));
             }
@@ -306,7 +306,9 @@ impl Membership {
     fn call_controller_then<C: wire::Call>(
         &mut self,
         context: &mut Context,
-        (channel, version, request): (RpcChannel, i16, &C),
+        channel: RpcChannel,
+        version: i16,
+        request: &C,
         to: ReplyTo,
         read: impl FnOnce(&mut Membership, types::Instant, C::Response) -> Outcome + Send + 'static,
     ) {
@@ -529,7 +531,6 @@ fn altered(response: AlterPartitionResponse) -> Outcome {
 
 /// The full specification of a topic: Kafka's controller treats an internal topic like any other.
 fn creatable(image: &Image, topic: NewTopic) -> Result<CreatableTopic, Refused> {
-    upgrade::check_topic(image, &topic.name)?;
     // The request cannot ask the controller to leave out fenced brokers.
     let (factor, alive) = (topic.replication_factor, image.alive_brokers().count());
     if topic.living_only && usize::try_from(factor).is_ok_and(|factor| factor > alive) {

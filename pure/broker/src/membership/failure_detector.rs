@@ -15,7 +15,6 @@ use crate::interface::Level;
 use crate::interface::rpc::{Address, Rpc, RpcChannel, RpcError};
 use crate::membership::{Event, Membership};
 use metadata::condition::{Condition, Policy};
-use metadata::upgrade;
 use types::NodeId;
 use wire::ApiVersionsRequest;
 
@@ -76,7 +75,7 @@ impl Membership {
         // and whatever `zookeeper.session.timeout.ms` is: its session stays alive.
         let latest_ms = context.settings.unsigned(setting!("broker.session.timeout.ms")) / 3;
         let tolerated_ms = if policy.is_enabled { policy.timeout_ms.min(latest_ms) } else { latest_ms };
-        let is_overdue = image.require(upgrade::CONDITIONS).is_ok() && silent_ms >= tolerated_ms;
+        let is_overdue = image.is_native() && silent_ms >= tolerated_ms;
         let may_depose = is_overdue && !image.lags(me) && self.image_known;
         types::mark!("controller-deposed-by-session-timeout", may_depose && tolerated_ms == latest_ms);
         let others = image.brokers().filter(|broker| ![me, holder].contains(&broker.id));

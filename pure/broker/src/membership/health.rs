@@ -119,24 +119,27 @@ impl Membership {
         let voters = self.quorum().into_iter().flat_map(|it| it.voters().iter()).map(|it| it.id);
         // Below metadata.version 3.7, controllers do not register. Finalizing asks them.
         let voters = Vec::from_iter(voters.filter(|id| image.controller(*id).is_some()));
-        let (level, own) = (image.finalized_level(), (context.node.id, upgrade::local_level(&context.given)));
-        let common = image.common_level(&voters, own).filter(|_| image.has_run_vltava());
-        // A node that restarts does not start the time again.
-        if common.is_some_and(|common| common <= level) {
+        let common = image.common_format(&context.given, &voters).filter(|_| image.has_run_vltava());
+        let Some(common) = common.filter(|common| *common > image.format() || !image.is_native()) else {
             self.finalizable_since = None;
-        }
-        let common = common.filter(|common| *common > level)?;
-        let (wait_ms, lacking) = match image.require(upgrade::CONDITIONS) {
-            Ok(()) => (ROLLBACK_MS, "the new release's features and defaults are off"),
-            Err(_) => (UNPROTECTED_MS, "protections against failing disks and brokers are off"),
+            return None;
         };
-        (now.ms_since(*self.finalizable_since.get_or_insert(now)) >= wait_ms).then(|| {
-            let text = format!(
-                "the cluster is at {} {level} although every registered node supports {common}, so {lacking}. Once you need no \
-                 rollback to an earlier release, and no controller runs Kafka, run `vltava cluster upgrade --finalize`",
-                upgrade::FEATURE
-            );
-            HealthIssue::note("unfinalized_upgrade", text)
+        let waited_ms = now.ms_since(*self.finalizable_since.get_or_insert(now));
+        (waited_ms >= if image.is_native() { ROLLBACK_MS } else { UNPROTECTED_MS }).then(|| {
+            let problem = match image.is_native() {
+                true => format!(
+                    "the cluster is at {} {} although every registered node supports {common}, so the new release's \
+                     features and defaults are off. Once you need no rollback to the previous release",
+                    upgrade::FEATURE,
+                    image.format()
+                ),
+                false => {
+                    "the migration from Kafka has not ended although no registered node runs Kafka, so protections \
+                          against failing disks and brokers are off. Once no controller runs Kafka"
+                        .to_owned()
+                }
+            };
+            HealthIssue::note("unfinalized_upgrade", format!("{problem}, run `vltava cluster upgrade --finalize`"))
         })
     }
 

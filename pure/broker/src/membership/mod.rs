@@ -46,7 +46,7 @@ pub(crate) struct Membership {
     active_controller: Option<ActiveController>,
     /// When this node last had an active controller.
     had_controller_at: Option<Instant>,
-    /// Since when this node has known that every node supports a level above the finalized one.
+    /// Since when this node has known that every node supports a newer format than the cluster has.
     finalizable_since: Option<Instant>,
     /// An image has been received.
     image_known: bool,

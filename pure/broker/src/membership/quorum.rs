@@ -23,9 +23,6 @@ const TIMEOUT_MS: u64 = 5_000;
 impl Membership {
     /// Handles a quorum request from a node or a tool.
     pub(crate) fn perform_quorum(&mut self, context: &mut Context, request: Request, to: ReplyTo) -> Poll<Outcome> {
-        if matches!(&request.call, Call::Vote(vote) if self.release_check.is_old(vote.candidate.id)) {
-            return Ready(Outcome::refused(ErrorCode::UNSUPPORTED_VERSION, "the candidate's release is too old"));
-        }
         let (now, token) = (context.now, context.next_id());
         let Some(controller_host) = &mut self.controller_host else {
             return Ready(Outcome::refused(ErrorCode::NOT_CONTROLLER, ""));

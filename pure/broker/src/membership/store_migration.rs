@@ -57,7 +57,7 @@ impl Membership {
         let Some(controller_host) = &mut self.controller_host else { return };
         let votes = voters.iter().any(|voter| voter.id == context.node.id);
         let encoded: Vec<_> = controller_host.image().encoded_snapshot().collect();
-        if let Err(error) = controller_host.store.move_to_quorum(context.now, (id, voters), encoded, rng) {
+        if let Err(error) = controller_host.store.move_to_quorum(context.now, id, voters, encoded, rng) {
             let reason = format!("failed to migrate the metadata to the quorum: {error}");
             return context.out.push(Output::Fatal { reason });
         }

@@ -95,9 +95,7 @@ fn wanted(context: &Context, (directories, table): (&Directories, &Table), parti
         Some(Cause::Missing(Missing::Unreported)) => metadata::MISSING,
         Some(Cause::Missing(Missing::Reported | Missing::GivenUp)) => return None,
         // It is offline although its directory is not.
-        Some(Cause::Failed | Cause::Unrecovered | Cause::Damaged) if directories.is_online(directory) => {
-            context.image.lost_directory()
-        }
+        Some(Cause::Failed | Cause::Unrecovered | Cause::Damaged) if directories.is_online(directory) => metadata::LOST,
         // With a single directory there is nothing to report.
         _ if assigned.is_zero() && !is_given_up && directories.iter().len() == 1 => return None,
         _ => directories[directory].id,

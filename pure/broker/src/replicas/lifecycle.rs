@@ -95,7 +95,7 @@ impl Replicas {
     /// For a replica that an operator has brought back, or whose disk has returned after it was replaced.
     fn warn_of_unexpected_copy(&self, context: &mut Context, place: &Placed, directory: usize, has_row: bool) {
         let (last_run, assigned) = (&self.directories[directory].last_run, assigned(context, place.partition));
-        let is_reserved = [Uuid::ZERO, metadata::MISSING, context.image.lost_directory()].contains(&assigned);
+        let is_reserved = [Uuid::ZERO, metadata::MISSING, metadata::LOST].contains(&assigned);
         let problem = if !is_reserved && self.directories.by_id(assigned).is_none() {
             format!("was last assigned to the log directory with id {assigned}, so this copy may be outdated")
         } else if !has_row && last_run.trust == Trust::Stopped && !last_run.is_takeover {

@@ -81,7 +81,7 @@ pub(super) fn evidence_of_loss(
     }
     let replaced = directories.iter().find(|directory| directory.is_replacement);
     // A replica that failed names no directory either, and may have failed before its first record.
-    let is_unplaced = assigned.is_zero() || assigned == context.image.lost_directory();
+    let is_unplaced = assigned.is_zero() || assigned == metadata::LOST;
     types::mark!(
         "failed-replica-without-records",
         !assigned.is_zero() && is_unplaced && replaced.is_none() && rows.is_empty()

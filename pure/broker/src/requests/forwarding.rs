@@ -8,7 +8,7 @@ use crate::context::{Context, Deadline};
 use crate::interface::forward_attempts::Attempt;
 use crate::requests::{Request, SlotId};
 use bytes::Bytes;
-use metadata::upgrade::{self, Capability};
+use metadata::capability::{self, Capability};
 use metadata::{Broker, Image, MetadataVersion};
 use std::collections::BTreeMap;
 use types::codec::{DecodeError, Reader};
@@ -149,19 +149,17 @@ pub(crate) fn version_max(image: &Image, controller: Option<NodeId>, key: ApiKey
     if image.oldest_kafka(controller).is_some_and(|kafka| kafka.is_before(*since)) { *older_max } else { served_max }
 }
 
-/// What the cluster must have finalized before this request is forwarded.
+/// What the cluster must be able to do before this request is forwarded.
 pub(crate) fn required_by(frame: &[u8]) -> Option<Capability> {
     match key_of(frame)? {
-        ApiKey::CreateAcls | ApiKey::DeleteAcls => Some(upgrade::ACLS),
-        ApiKey::AlterUserScramCredentials => Some(upgrade::SCRAM_USERS),
-        ApiKey::PlanElections => Some(upgrade::REPLICA_REPAIR),
-        ApiKey::DescribePlan => Some(upgrade::BALANCER),
-        ApiKey::AlterMaintenance => Some(upgrade::CONDITIONS),
-        ApiKey::AlterMirror => Some(upgrade::MIRRORING),
-        ApiKey::UnregisterController => Some(upgrade::CONTROLLER_UNREGISTRATION),
-        ApiKey::AlterClientQuotas => Some(upgrade::QUOTAS),
+        ApiKey::AlterUserScramCredentials => Some(capability::SCRAM_USERS),
+        ApiKey::PlanElections => Some(capability::REPLICA_REPAIR),
+        ApiKey::DescribePlan => Some(capability::BALANCER),
+        ApiKey::AlterMaintenance => Some(capability::MAINTENANCE),
+        ApiKey::AlterMirror => Some(capability::MIRRORING),
+        ApiKey::UnregisterController => Some(capability::CONTROLLER_UNREGISTRATION),
         ApiKey::CreateDelegationToken | ApiKey::RenewDelegationToken | ApiKey::ExpireDelegationToken => {
-            Some(upgrade::DELEGATION_TOKENS)
+            Some(capability::DELEGATION_TOKENS)
         }
         _ => None,
     }

@@ -1,19 +1,15 @@
 //! Enforces each connection's listener policy: current security settings, and who counts as a node.
 
 use crate::interface::ConnId;
-use crate::interface::metrics::HealthIssue;
 use crate::interface::security::ListenerPolicy;
 use crate::requests::authorizer::Requester;
 use metadata::config::Settings;
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use types::Text;
 
 #[derive(Default)]
 pub(crate) struct ListenerPolicies {
     policies: BTreeMap<ConnId, Arc<ListenerPolicy>>,
-    /// Connections that act as nodes and will be refused once the upgrade is finalized.
-    tolerated: BTreeMap<ConnId, Text>,
 }
 
 impl ListenerPolicies {
@@ -23,7 +19,6 @@ impl ListenerPolicies {
 
     pub fn close(&mut self, connection: ConnId) {
         self.policies.remove(&connection);
-        self.tolerated.remove(&connection);
     }
 
     pub fn connections(&self) -> Vec<ConnId> {
@@ -41,17 +36,6 @@ impl ListenerPolicies {
             true => Ok(()),
             false => Err(format!("listener {name} has not applied its dynamic security settings yet")),
         }
-    }
-
-    pub fn tolerate(&mut self, connection: ConnId, principal: Text) {
-        self.tolerated.insert(connection, principal);
-    }
-
-    pub fn warning(&self) -> Option<HealthIssue> {
-        let principal = self.tolerated.values().next()?;
-        let text =
-            format!("{principal} acts as a node: add it to super.users on every node before finalizing the upgrade");
-        Some(HealthIssue::note("unlisted_node", text))
     }
 
     /// Nodes never authenticate with delegation tokens, which any user can create for any owner without an authorizer.

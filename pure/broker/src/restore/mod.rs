@@ -135,8 +135,8 @@ impl Restore {
             compatibility::check_records(&backup.records)?;
             let mut image = image_of(backup.records)?;
             // Its objects may have a layout that would pass for damage.
-            if image.finalized_level() > metadata::upgrade::LATEST {
-                let level = image.finalized_level();
+            if image.format() > metadata::upgrade::LATEST {
+                let level = image.format();
                 return Err(format!(
                     "cluster {cluster_id} is at vltava.version {level}; use a release that supports it"
                 ));
@@ -194,7 +194,7 @@ impl Restore {
         Ok(points)
     }
 
-    /// Until when the bucket has every record and transaction. Backups below `vltava.version` 4 do not say.
+    /// Until when the bucket has every record and transaction. Backups from a live migration, or of format 3, do not say.
     #[must_use]
     pub fn complete_at(&self) -> Option<Timestamp> {
         self.inventory.complete_at
@@ -213,7 +213,7 @@ impl Restore {
     /// Whether transactions or groups should return to a restore point, but some partition had not reported its uploads yet.
     #[must_use]
     pub fn lacks_restore_point(&self) -> bool {
-        let is_expected = self.image.require(metadata::upgrade::RESTORE_POINTS).is_ok();
+        let is_expected = self.image.is_native();
         is_expected
             && self.options.is_consistent
             && (self.has_transactions() || self.has_groups())
@@ -346,7 +346,8 @@ impl Restore {
     /// Makes an empty directory the only voter of the restored cluster. `reports` are those of all `partitions`.
     pub fn apply(
         &self,
-        (disk, node): (&DynDisk, NodeId),
+        disk: &DynDisk,
+        node: NodeId,
         reports: &[PartitionReport],
         mode: Mode,
         now: Now,

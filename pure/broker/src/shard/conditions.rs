@@ -14,7 +14,6 @@ use bytes::Bytes;
 use metadata::condition::{Condition, Demotion, Fitness, Policy};
 use metadata::controller::{Command, Heartbeat, Reservation};
 use metadata::names::{CONSUMER_OFFSETS, TRANSACTION_STATE};
-use metadata::upgrade;
 use std::collections::BTreeMap;
 use types::{Instant, NodeId, ShardId, Timestamp, TopicPartition};
 use wire::ApiVersionsRequest;
@@ -132,11 +131,11 @@ impl Shard {
         self.report_condition();
     }
 
-    /// Off until the upgrade is finalized, and beside Kafka nodes.
+    /// Off beside Kafka nodes.
     pub(super) fn demotion_policy(&self) -> Policy {
         let (image, policy) = (&self.context.image, Policy::of(&self.context.settings.values));
         let voters = self.membership.voter_ids().into_iter().chain(self.membership.controller());
-        let is_supported = image.require(upgrade::CONDITIONS).is_ok() && image.kafka_nodes(voters).is_empty();
+        let is_supported = image.is_native() && image.kafka_nodes(voters).is_empty();
         Policy { is_enabled: policy.is_enabled && is_supported, ..policy }
     }
 

@@ -29,7 +29,7 @@ impl Shard {
     }
 
     fn try_forward(&mut self, mut forwarding: Forwarding) {
-        // An older controller does not serve these requests at all, so this node refuses them itself.
+        // A Kafka controller may not serve these requests at all, so this node refuses them itself.
         let is_gated = required_by(&forwarding.frame).is_some_and(|needed| self.context.image.require(needed).is_err());
         if is_gated || self.context.now.at >= forwarding.until {
             return self.handle_locally(forwarding);

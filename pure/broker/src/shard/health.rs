@@ -25,7 +25,6 @@ impl Shard {
         let mut all: Vec<HealthIssue> = own.into_iter().chain(self.replicas.health_issues(&self.context)).collect();
         all.extend(self.membership.quorum_warning(&self.context));
         all.extend(self.balancing.balancer.iter().flat_map(|balancer| balancer.health_issues(&self.context)));
-        all.extend(self.policies.warning());
         all.extend(self.conditions.sampler.health_issues(&self.context));
         if self.context.me == ShardId(0) {
             all.extend(crate::conditions::health_issues(&self.context));

@@ -14,7 +14,7 @@ impl Shard {
     /// Opens this shard's partitions, on the first image.
     pub(crate) fn open(&mut self) {
         self.membership.know_image();
-        self.checkpoints.choose_format(&self.context);
+        self.checkpoints.on_first_image();
         if self.context.me == ShardId(0) {
             self.backups.check_url(&mut self.context);
             self.health.configuration.compare(&mut self.context);
@@ -54,7 +54,6 @@ impl Shard {
             self.health.deleted_topics.note(&self.context, delta);
             self.context.done.extend(self.fetch_sessions.note_topic_deletion().map(|fetch| (fetch, Outcome::Changed)));
         }
-        self.checkpoints.choose_format(&self.context);
         self.replicas.count_isr_changes(&mut self.context, &last, delta);
         let deleted = self.replicas.apply(&mut self.context, &last, delta);
         // Shard 0 responds to the request that made the change without waiting for itself.

@@ -11,7 +11,6 @@ use crate::interface::{Level, Message, Output};
 use crate::shard::Shard;
 use metadata::condition::MAINTENANCE_WAIT;
 use metadata::controller::Reply;
-use metadata::upgrade;
 use types::{ErrorCode, Instant, ShardId};
 
 const RETRY_MS: u64 = 500;
@@ -53,7 +52,7 @@ impl Shard {
         let reserves = context.me == ShardId(0)
             && wait_ms > 0
             && self.membership.is_serving()
-            && context.image.require(upgrade::CONDITIONS).is_ok()
+            && context.image.is_native()
             && context.image.maintenance(context.node.id).is_none()
             && !context.is_only_broker();
         if !reserves || !matches!(self.shutdown, Shutdown::NotRequested) {

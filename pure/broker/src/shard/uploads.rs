@@ -46,7 +46,7 @@ impl Shard {
                 shard.final_uploads_reported();
             }
         };
-        if report.partitions.is_empty() || self.context.image.require(metadata::upgrade::RESTORE_POINTS).is_err() {
+        if report.partitions.is_empty() || !self.context.image.is_native() {
             return sent(self);
         }
         let op = ShardOp::Controller(Box::new(ControllerOp::ReportUploads(report)));

@@ -173,7 +173,7 @@ fn own_configs(image: &Image) -> Vec<String> {
         found.extend(set.keys().filter(|name| kafka.lacks_config(resource.kind, name)).map(|name| {
             let releases = match name {
                 _ if metadata::config::is_extension(name) => "",
-                _ if metadata::upgrade::is_config_since_kafka_4_4(name) => " (before Kafka 4.4)",
+                _ if metadata::is_config_since_kafka_4_4(name) => " (before Kafka 4.4)",
                 _ => " (before Kafka 4.0)",
             };
             format!("{name} of {}{releases}", resource.name)

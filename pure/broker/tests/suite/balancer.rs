@@ -141,22 +141,21 @@ fn healing_only_advises_or_is_off_if_told_so_and_spares_a_cordoned_broker() {
 }
 
 #[test]
-fn an_upgraded_cluster_only_advises() {
-    let mut brokers = Brokers::start(1, 1, 1, &[]);
-    assert_eq!(plan(&mut brokers).healing_mode, "on");
-    let mut brokers = Brokers::start_with(1, 1, 1, &[], &[(1, "vltava.version.max", "3")]);
+fn nothing_moves_until_an_upgrade_is_finalized() {
+    let mut brokers = Brokers::start_with(1, 1, 1, &[], &[(1, "vltava.version.max", "6")]);
     brokers.own.clear();
     brokers.restart(1, &[0]);
     brokers.sleep_ms(12_000);
     assert!(plan(&mut brokers).obstacles[0].contains("until the upgrade is finalized"));
     let update = message!(update_features_request::FeatureUpdateKey {
         feature: "vltava.version".into(),
-        max_version_level: 4,
+        max_version_level: 7,
         upgrade_type: 1
     });
     let response = brokers.exchange(1, 2, &message!(UpdateFeaturesRequest { feature_updates: vec![update] }));
     assert_eq!(response.error_code, ErrorCode::NONE);
-    assert_eq!(plan(&mut brokers).healing_mode, "advise");
+    assert!(plan(&mut brokers).obstacles.is_empty());
+    assert_eq!(plan(&mut brokers).healing_mode, "on");
 }
 
 #[test]

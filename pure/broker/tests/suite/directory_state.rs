@@ -1,20 +1,36 @@
-//! The state of a log directory: its durability, its two formats and the migration between them.
+//! The state of a log directory: its durability, and the migration of the marker files of format 3.
 
 use crate::brokers::Brokers;
 use crate::directories::{create, delete_records, fetch_from, produce};
 use log::{Disk, MemoryDisk};
-use types::{ErrorCode, Text};
-use wire::UpdateFeaturesRequest;
-use wire::update_features_request::FeatureUpdateKey;
+use types::ErrorCode;
 
 const STATE: &str = ".vltava_state";
 const START_OFFSETS: &str = "log-start-offset-checkpoint";
-/// The levels with marker files and with the state file.
-pub const LEVELS: [&str; 2] = ["3", "4"];
+
+/// Replaces a stopped node's state file with the marker files that format 3 had instead.
+pub fn leave_markers(disk: &MemoryDisk) {
+    let state = String::from_utf8(disk.read_small(STATE, 1 << 20).expect("it exists")).expect("text");
+    let (mut topics, mut directories) = (String::new(), String::new());
+    let write = |name, text: &str| disk.write_small(name, text.as_bytes(), true).expect("the disk works");
+    for line in state.lines() {
+        match line.split(' ').collect::<Vec<_>>()[..] {
+            ["recovery", boot_id] => write(".vltava_boot", boot_id),
+            ["replica", topic, _, id, ..] => topics += &format!("{id} {topic}\n"),
+            ["directory", id, path] => directories += &format!("{id} {}\n", path.trim_matches('"')),
+            _ => {}
+        }
+    }
+    write(".vltava_topics", &topics);
+    if !directories.is_empty() {
+        write(".vltava_directories", &directories);
+    }
+    disk.remove(STATE).and_then(|()| disk.sync_folder("")).expect("the disk works");
+}
 
 /// A broker whose topic `t` holds the offsets 10 and 11 of twelve.
-fn running(level: &str) -> (Brokers, MemoryDisk) {
-    let mut brokers = Brokers::start_with(1, 1, 2, &[], &[(1, "vltava.version.max", level)]);
+fn running() -> (Brokers, MemoryDisk) {
+    let mut brokers = Brokers::start(1, 1, 2, &[]);
     create(&mut brokers, "t", 1, 1);
     (0..12).for_each(|_| assert_eq!(produce(&mut brokers, 1, "t", 0, "a"), ErrorCode::NONE));
     delete_records(&mut brokers, "t", 10);
@@ -37,42 +53,37 @@ fn private_files(disk: &MemoryDisk) -> Vec<String> {
 
 #[test]
 fn a_power_loss_after_a_clean_shutdown_loses_nothing() {
-    for level in LEVELS {
-        let (mut brokers, disk) = running(level);
-        for _ in 0..5 {
-            brokers.stop(1);
-            brokers.kill(1);
-            disk.lose_power();
-            assert!(disk.exists(".kafka_cleanshutdown"));
-            assert_restarts_unchanged(&mut brokers);
-        }
+    let (mut brokers, disk) = running();
+    for _ in 0..5 {
+        brokers.stop(1);
+        brokers.kill(1);
+        disk.lose_power();
+        assert!(disk.exists(".kafka_cleanshutdown"));
+        assert_restarts_unchanged(&mut brokers);
     }
 }
 
 #[test]
-fn finalizing_replaces_the_markers_with_the_state_file() {
-    let (mut brokers, disk) = running("3");
+fn the_first_start_replaces_the_markers_with_the_state_file() {
+    let (mut brokers, disk) = running();
     brokers.stop(1);
-    brokers.own.clear();
-    assert_restarts_unchanged(&mut brokers);
+    leave_markers(&disk);
     assert_eq!(private_files(&disk), [".vltava_boot", ".vltava_topics"]);
-
-    let update = FeatureUpdateKey { feature: Text::from("vltava.version"), max_version_level: 4, ..Default::default() };
-    let request = UpdateFeaturesRequest { feature_updates: vec![update], ..Default::default() };
-    assert_eq!(brokers.exchange(1, 2, &request).error_code, ErrorCode::NONE);
-    brokers.sleep_ms(100);
-    assert_eq!(private_files(&disk), [STATE]);
-    assert_restarts_unchanged(&mut brokers);
+    for _ in 0..2 {
+        assert_restarts_unchanged(&mut brokers);
+        assert_eq!(private_files(&disk), [STATE]);
+    }
 }
 
 #[test]
 fn a_damaged_start_offset_checkpoint_is_repaired_from_the_state_file_or_stops_the_node() {
     for damaged in ["", "0\n", "0\n1\nt 0 1"] {
-        for level in LEVELS {
-            let (mut brokers, disk) = running(level);
+        for has_markers in [true, false] {
+            let (mut brokers, disk) = running();
             brokers.stop(1);
             disk.write_small(START_OFFSETS, damaged.as_bytes(), true).unwrap();
-            if level == "3" {
+            if has_markers {
+                leave_markers(&disk);
                 assert!(brokers.boot_error(1).contains(START_OFFSETS), "{damaged:?}");
             } else {
                 assert_restarts_unchanged(&mut brokers);
@@ -98,7 +109,7 @@ fn the_remedies_that_startup_errors_name_work() {
         ),
     ];
     for (damage, advice, remedy) in cases {
-        let (mut brokers, disk) = running("4");
+        let (mut brokers, disk) = running();
         brokers.stop(1);
         damage(&disk);
         let before = disk.files();
@@ -111,7 +122,7 @@ fn the_remedies_that_startup_errors_name_work() {
 
 #[test]
 fn a_directory_with_logs_is_not_formatted_again() {
-    let (mut brokers, disk) = running("4");
+    let (mut brokers, disk) = running();
     brokers.stop(1);
     ["meta.properties", STATE].into_iter().for_each(|name| disk.remove(name).unwrap());
     assert!(brokers.boot_error(1).contains("meta.properties is missing"));
@@ -119,7 +130,7 @@ fn a_directory_with_logs_is_not_formatted_again() {
 
 #[test]
 fn a_damaged_state_file_is_rebuilt_from_the_checkpoints() {
-    let (mut brokers, disk) = running("4");
+    let (mut brokers, disk) = running();
     brokers.stop(1);
     disk.rot(STATE, 40, 1);
     assert_restarts_unchanged(&mut brokers);
@@ -128,7 +139,7 @@ fn a_damaged_state_file_is_rebuilt_from_the_checkpoints() {
 
 #[test]
 fn damaged_ids_are_restored_from_the_state_file_but_changed_ones_are_not() {
-    let (mut brokers, disk) = running("4");
+    let (mut brokers, disk) = running();
     let original = disk.read_small("meta.properties", 1000).unwrap();
     let ids = |bytes: &[u8]| {
         let properties = broker::MetaProperties::parse(bytes);

@@ -409,5 +409,4 @@ fn configs_that_could_not_be_enforced_are_refused() {
     check(&[], "_schemas", &[(VALUE, "true")], "have no schemas");
     check(&[], "__consumer_offsets", &[(KEY_PAYLOAD, "true")], "have no schemas");
     check(&[], "t", &[(KEY, "true"), ("errors.deadletterqueue.group.enable", "true")], "a dead letter");
-    check(&[("vltava.version.max", "3")], "t", &[(VALUE, "true")], "until the upgrade is finalized");
 }

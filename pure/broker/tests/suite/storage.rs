@@ -2,7 +2,7 @@
 
 use crate::brokers::Brokers;
 use crate::directories::{checkpoint, create, delete_records, fetch, fetch_from, partitions, produce};
-use crate::directory_state::LEVELS;
+use crate::directory_state::leave_markers;
 use log::{Disk, DiskFile, MemoryDisk, Open};
 use record::{Batches, Builder, EndTransaction, Template};
 use types::{ErrorCode, LeaderEpoch, Offset, ProducerEpoch, ProducerId, Sequence, Text, Timestamp};
@@ -15,17 +15,21 @@ const FIRST: &str = "t-0/00000000000000000000";
 
 /// A stopped broker whose topic `t` holds `a`, `b` and `c`.
 fn stopped() -> (Brokers, MemoryDisk) {
-    stopped_at("4")
+    stopped_with(false)
 }
 
-fn stopped_at(level: &str) -> (Brokers, MemoryDisk) {
-    let mut brokers = Brokers::start(1, 1, 2, &[("vltava.version.max", level)]);
+/// With `has_markers`, its state is that of format 3.
+fn stopped_with(has_markers: bool) -> (Brokers, MemoryDisk) {
+    let mut brokers = Brokers::start(1, 1, 2, &[]);
     create(&mut brokers, "t", 1, 1);
     for value in ["a", "b", "c"] {
         assert_eq!(produce(&mut brokers, 1, "t", 0, value), ErrorCode::NONE);
     }
     brokers.stop(1);
     let disk = brokers.disks[0][0].clone();
+    if has_markers {
+        leave_markers(&disk);
+    }
     (brokers, disk)
 }
 
@@ -58,16 +62,16 @@ fn stop_as_kafka(disk: &MemoryDisk) {
 }
 
 /// Both formats of the directory's state, each with both values of a case.
-fn cases() -> impl Iterator<Item = (&'static str, bool)> {
-    LEVELS.into_iter().flat_map(|level| [(level, true), (level, false)])
+fn cases() -> impl Iterator<Item = (bool, bool)> {
+    [true, false].into_iter().flat_map(|has_markers| [(has_markers, true), (has_markers, false)])
 }
 
-/// What the directory's state says about its recovery, in either format.
+/// What the directory's state says about its recovery.
 fn recovery(disk: &MemoryDisk) -> &'static str {
     let state = String::from_utf8(disk.read_small(".vltava_state", 10_000).unwrap_or_default()).expect("text");
-    if disk.exists(".vltava_takeover") || state.contains("recovery takeover") {
+    if state.contains("recovery takeover") {
         "takeover"
-    } else if disk.exists(".vltava_boot") || !state.is_empty() && !state.contains("recovery pending") {
+    } else if !state.is_empty() && !state.contains("recovery pending") {
         "done"
     } else {
         "pending"
@@ -81,8 +85,8 @@ fn delete_topic(brokers: &mut Brokers, topic: &str) {
 
 #[test]
 fn a_log_that_kafka_compacted_survives_restarts_and_reboots() {
-    for (level, is_clean) in cases() {
-        let (mut brokers, disk) = stopped_at(level);
+    for (has_markers, is_clean) in cases() {
+        let (mut brokers, disk) = stopped_with(has_markers);
         write(&disk, "t-0/00000000000000000010.log", &[]);
         write(&disk, "t-0/00000000000000000020.log", &batch(Template::default(), 20));
         mark_created_by_kafka(&disk);
@@ -107,8 +111,8 @@ fn segment(topic: &str, base: i64, suffix: &str) -> String {
 }
 
 /// An offline partition keeps the takeover from ending, while `t` is served.
-fn unfinished_takeover(level: &str, is_clean: bool) -> (Brokers, MemoryDisk) {
-    let (mut brokers, disk) = stopped_at(level);
+fn unfinished_takeover(is_clean: bool) -> (Brokers, MemoryDisk) {
+    let (mut brokers, disk) = stopped();
     restart(&mut brokers, 1);
     create(&mut brokers, "bad", 1, 1);
     assert_eq!(produce(&mut brokers, 1, "bad", 0, "a"), ErrorCode::NONE);
@@ -131,38 +135,34 @@ fn unfinished_takeover(level: &str, is_clean: bool) -> (Brokers, MemoryDisk) {
 
 #[test]
 fn a_topic_recreated_during_an_unfinished_takeover_does_not_get_the_old_checkpoints() {
-    for level in LEVELS {
-        let (mut brokers, disk) = unfinished_takeover(level, false);
-        delete_records(&mut brokers, "t", 2);
-        brokers.hold_checkpoints();
-        assert_eq!(disk.read_small("log-start-offset-checkpoint", 100).unwrap(), b"0\n1\nt 0 2\n");
-        delete_topic(&mut brokers, "t");
-        create(&mut brokers, "t", 1, 1);
-        assert_eq!(produce(&mut brokers, 1, "t", 0, "new"), ErrorCode::NONE);
-        brokers.kill(1);
-        restart(&mut brokers, 1);
-        assert_eq!(fetch(&mut brokers, 1, "t", 0), Ok(vec!["new".to_owned()]));
-    }
+    let (mut brokers, disk) = unfinished_takeover(false);
+    delete_records(&mut brokers, "t", 2);
+    brokers.hold_checkpoints();
+    assert_eq!(disk.read_small("log-start-offset-checkpoint", 100).unwrap(), b"0\n1\nt 0 2\n");
+    delete_topic(&mut brokers, "t");
+    create(&mut brokers, "t", 1, 1);
+    assert_eq!(produce(&mut brokers, 1, "t", 0, "new"), ErrorCode::NONE);
+    brokers.kill(1);
+    restart(&mut brokers, 1);
+    assert_eq!(fetch(&mut brokers, 1, "t", 0), Ok(vec!["new".to_owned()]));
 }
 
 #[test]
 fn kafka_may_run_and_compact_again_during_an_unfinished_takeover() {
-    for level in LEVELS {
-        let (mut brokers, disk) = unfinished_takeover(level, false);
-        brokers.stop(1);
-        write(&disk, &segment("t", 30, "log"), &batch(Template::default(), 30));
-        for suffix in ["index", "timeindex"] {
-            write(&disk, &segment("bad", 0, suffix), &vec![0; 120_000]);
-        }
-        restart(&mut brokers, 1);
-        assert_eq!(fetch_from(&mut brokers, 1, "t", 0, 30), Ok(vec!["z".to_owned()]));
+    let (mut brokers, disk) = unfinished_takeover(false);
+    brokers.stop(1);
+    write(&disk, &segment("t", 30, "log"), &batch(Template::default(), 30));
+    for suffix in ["index", "timeindex"] {
+        write(&disk, &segment("bad", 0, suffix), &vec![0; 120_000]);
     }
+    restart(&mut brokers, 1);
+    assert_eq!(fetch_from(&mut brokers, 1, "t", 0, 30), Ok(vec!["z".to_owned()]));
 }
 
 #[test]
 fn a_tail_that_is_lost_during_an_unfinished_takeover_is_not_taken_for_compaction() {
-    for (level, is_clean) in cases() {
-        let (mut brokers, disk) = unfinished_takeover(level, is_clean);
+    for is_clean in [true, false] {
+        let (mut brokers, disk) = unfinished_takeover(is_clean);
         create(&mut brokers, "new", 1, 1);
         assert_eq!(produce(&mut brokers, 1, "new", 0, "a"), ErrorCode::NONE);
         brokers.stop(1);
@@ -182,10 +182,10 @@ fn a_tail_that_is_lost_during_an_unfinished_takeover_is_not_taken_for_compaction
 
 #[test]
 fn records_that_kafka_deleted_before_it_was_killed_stay_deleted() {
-    for (level, is_padded) in cases() {
-        let (mut brokers, disk) = stopped_at(level);
+    for (has_markers, is_padded) in cases() {
+        let (mut brokers, disk) = stopped_with(has_markers);
         // Kafka created the topic, so Vltava's list does not have it.
-        if level == "3" {
+        if has_markers {
             write(&disk, ".vltava_topics", b"");
         }
         mark_created_by_kafka(&disk);
@@ -206,8 +206,8 @@ fn records_that_kafka_deleted_before_it_was_killed_stay_deleted() {
 
 #[test]
 fn a_topic_recreated_after_a_takeover_does_not_inherit_kafkas_checkpoints() {
-    for level in LEVELS {
-        let (mut brokers, disk) = stopped_at(level);
+    for has_markers in [true, false] {
+        let (mut brokers, disk) = stopped_with(has_markers);
         write(&disk, "log-start-offset-checkpoint", b"0\n1\nt 0 2\n");
         stop_as_kafka(&disk);
         restart(&mut brokers, 1);
@@ -221,8 +221,8 @@ fn a_topic_recreated_after_a_takeover_does_not_inherit_kafkas_checkpoints() {
 
 #[test]
 fn a_log_without_a_topic_id_survives_the_reboot_after_a_takeover() {
-    for level in LEVELS {
-        let (mut brokers, disk) = stopped_at(level);
+    for has_markers in [true, false] {
+        let (mut brokers, disk) = stopped_with(has_markers);
         remove(&disk, &["t-0/partition.metadata"]);
         stop_as_kafka(&disk);
         restart(&mut brokers, 1);
@@ -301,7 +301,7 @@ fn replicas_removed_while_their_broker_was_down_become_reported_strays() {
 #[test]
 fn a_fetch_lists_only_the_aborts_that_overlap_its_batches() {
     // Without a summary, recovery accepts a segment that was added.
-    let (mut brokers, disk) = stopped_at("3");
+    let (mut brokers, disk) = stopped_with(true);
     let of = |id| Template {
         producer_id: ProducerId(id),
         producer_epoch: ProducerEpoch(0),

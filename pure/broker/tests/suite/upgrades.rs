@@ -1,61 +1,12 @@
-//! Clusters with nodes of different releases, and internal topics.
+//! Feature levels, and clusters with nodes of different releases.
 
 use crate::brokers::Brokers;
-use crate::requests::{create, produce};
-use log::MemoryDisk;
-use record::{Builder, Template};
-use types::{ErrorCode, ProducerEpoch, ProducerId, Sequence, Text, Timestamp};
-use wire::txn_offset_commit_request::TxnOffsetCommitRequestTopic;
+use log::{Disk, MemoryDisk};
+use types::{ErrorCode, Text};
 use wire::update_features_request::FeatureUpdateKey;
-use wire::write_txn_markers_request::{WritableTxnMarker, WritableTxnMarkerTopic};
 use wire::*;
 
 const NAME: Text = Text::from_static("t");
-
-/// Sends every request that can put transactional data in a log, including those that need no coordinator.
-fn transactional_writes(world: &mut Brokers, connection: broker::ConnId) -> [ErrorCode; 5] {
-    let find = FindCoordinatorRequest { key_type: 1, key: NAME, ..Default::default() };
-    let init =
-        InitProducerIdRequest { transactional_id: Some(NAME), transaction_timeout_ms: 1000, ..Default::default() };
-    let mut batch = Builder::new(Template {
-        producer_id: ProducerId(7),
-        producer_epoch: ProducerEpoch(0),
-        base_sequence: Sequence(0),
-        transactional: true,
-        ..Template::default()
-    });
-    batch.append(Timestamp(1_700_000_000_000), None, Some(b"x"), &[]);
-    let write = ProduceRequest { transactional_id: Some(NAME), ..produce("t", 0, -1, batch.finish()) };
-    let topics =
-        vec![TxnOffsetCommitRequestTopic { name: NAME, partitions: vec![Default::default()], ..Default::default() }];
-    let commit = TxnOffsetCommitRequest { transactional_id: NAME, group_id: NAME, topics, ..Default::default() };
-    let topics = vec![WritableTxnMarkerTopic { name: NAME, partition_indexes: vec![0], ..Default::default() }];
-    let markers = vec![WritableTxnMarker { producer_id: 7, topics, ..Default::default() }];
-    let mark = WriteTxnMarkersRequest { markers, ..Default::default() };
-    [
-        world.exchange(connection, 3, &find).error_code,
-        world.exchange(connection, 4, &init).error_code,
-        world.exchange(connection, 9, &write).responses[0].partition_responses[0].error_code,
-        world.exchange(connection, 3, &commit).topics[0].partitions[0].error_code,
-        world.exchange(connection, 1, &mark).markers[0].topics[0].partitions[0].error_code,
-    ]
-}
-
-#[test]
-fn no_transactional_data_is_written_before_finalizing() {
-    let disk = Brokers::single(MemoryDisk::new(1), 2, &[("vltava.version.max", "1")]).shut_down();
-    let settings =
-        [("transaction.partition.verification.enable", "false"), ("transaction.state.log.num.partitions", "1")];
-    let mut world = Brokers::single(disk, 2, &settings);
-    create(&mut world, "t", 1);
-    let connection = world.connect(1);
-    assert_eq!(transactional_writes(&mut world, connection), [ErrorCode::UNSUPPORTED_VERSION; 5]);
-
-    let update = FeatureUpdateKey { feature: Text::from("vltava.version"), max_version_level: 3, ..Default::default() };
-    let finalize = UpdateFeaturesRequest { feature_updates: vec![update], ..Default::default() };
-    assert_eq!(world.exchange(connection, 2, &finalize).error_code, ErrorCode::NONE);
-    assert!(!transactional_writes(&mut world, connection).contains(&ErrorCode::UNSUPPORTED_VERSION));
-}
 
 /// Whether each of the consumer, share and streams protocols is enabled.
 fn group_protocols(world: &mut Brokers, connection: broker::ConnId) -> [bool; 3] {
@@ -80,113 +31,98 @@ fn set_feature(world: &mut Brokers, connection: broker::ConnId, feature: &str, l
 }
 
 #[test]
-fn the_new_group_protocols_wait_for_finalization_and_can_be_disabled() {
-    let disk = Brokers::single(MemoryDisk::new(1), 2, &[("vltava.version.max", "2")]).shut_down();
-    let mut world = Brokers::single(disk, 2, &[]);
+fn a_group_protocol_can_be_disabled() {
+    let mut world = Brokers::single(MemoryDisk::new(1), 2, &[]);
     let connection = world.connect(1);
-    assert_eq!(group_protocols(&mut world, connection), [false; 3]);
-    for (feature, level) in
-        [("group.version", 1), ("share.version", 1), ("streams.version", 1), ("metadata.version", 31)]
-    {
-        assert_eq!(set_feature(&mut world, connection, feature, level), ErrorCode::UNSUPPORTED_VERSION, "{feature}");
-    }
-
-    assert_eq!(set_feature(&mut world, connection, "vltava.version", 3), ErrorCode::NONE);
     assert_eq!(group_protocols(&mut world, connection), [true; 3]);
     assert_eq!(set_feature(&mut world, connection, "share.version", 0), ErrorCode::NONE);
     assert_eq!(group_protocols(&mut world, connection), [true, false, true]);
 }
 
 #[test]
-#[should_panic(expected = "supports vltava.version 2 at most, but the cluster is finalized at")]
-fn a_node_below_the_finalized_level_does_not_start() {
+#[should_panic(expected = "this node does not support vltava.version 7")]
+fn a_node_below_the_finalized_format_does_not_start() {
     let disk = Brokers::single(MemoryDisk::new(1), 1, &[]).shut_down();
-    Brokers::single(disk, 1, &[("vltava.version.max", "2")]);
+    Brokers::single(disk, 1, &[("vltava.version.max", "6")]);
 }
 
 #[test]
-fn health_warns_of_an_upgrade_that_leaves_protections_off() {
-    for (level, is_overdue) in [("3", true), ("6", false)] {
-        let disk = Brokers::single(MemoryDisk::new(1), 2, &[("vltava.version.max", level)]).shut_down();
-        let mut world = Brokers::single(disk, 2, &[]);
-        let warns = |world: &mut Brokers| world.health_issues(1).iter().any(|it| it.kind == "unfinalized_upgrade");
-        assert!(!warns(&mut world));
-        world.sleep_ms(11 * 60_000);
-        assert_eq!(warns(&mut world), is_overdue, "level {level}");
-        let connection = world.connect(1);
-        assert_eq!(set_feature(&mut world, connection, "vltava.version", metadata::upgrade::LATEST), ErrorCode::NONE);
-        assert!(!warns(&mut world));
-    }
-}
-
-const LEVEL_4: (&str, &str) = ("vltava.version.max", "4");
-const SECOND_IS_OLD: &str = "Node 2 at localhost:9002 runs Vltava 0.4 or older";
-
-fn is_unfenced(world: &mut Brokers, node: i32) -> bool {
-    world.exchange(1, 12, &MetadataRequest::default()).brokers.iter().any(|broker| broker.node_id == node)
-}
-
-#[test]
-fn a_broker_of_an_old_release_cannot_register_until_it_is_upgraded() {
-    let mut world = Brokers::start(1, 1, 1, &[LEVEL_4]);
-    world.old_release_port = Some(9002);
-    world.add(1);
-    world.sleep_ms(3000);
-    assert!(!is_unfenced(&mut world, 2));
-    assert_eq!(world.lines.iter().filter(|line| line.contains(SECOND_IS_OLD)).count(), 1);
-
-    // A newer release that is held at the same level.
-    world.old_release_port = None;
-    world.restart(2, &[0]);
-    world.sleep_ms(3000);
-    assert!(is_unfenced(&mut world, 2));
-}
-
-#[test]
-fn a_silent_broker_is_admitted_and_fenced_once_it_turns_out_to_be_old() {
-    let mut world = Brokers::start(1, 1, 1, &[LEVEL_4]);
-    (world.old_release_port, world.blocked_port) = (Some(9002), Some(9002));
-    world.add(1);
-    world.sleep_ms(6000);
-    assert!(is_unfenced(&mut world, 2));
-
-    world.blocked_port = None;
+fn health_warns_of_an_upgrade_that_is_not_finalized_after_a_week() {
+    let disk = Brokers::single(MemoryDisk::new(1), 1, &[("vltava.version.max", "6")]).shut_down();
+    let mut world = Brokers::single(disk, 1, &[]);
+    let warns = |world: &mut Brokers| world.health_issues(1).iter().any(|it| it.kind == "unfinalized_upgrade");
+    assert!(!warns(&mut world));
+    world.sleep_ms(11 * 60_000);
+    assert!(!warns(&mut world));
+    world.now.at = world.now.at.plus_ms(7 * 86_400_000);
+    world.now.wall.0 += 7 * 86_400_000;
     world.sleep_ms(15_000);
-    assert!(!is_unfenced(&mut world, 2));
-    assert!(world.lines.iter().any(|line| line.contains(SECOND_IS_OLD)));
+    assert!(warns(&mut world));
+    let connection = world.connect(1);
+    assert_eq!(set_feature(&mut world, connection, "vltava.version", metadata::upgrade::LATEST), ErrorCode::NONE);
+    assert!(!warns(&mut world));
 }
 
 #[test]
 fn an_old_process_with_the_id_of_a_running_broker_does_not_end_its_session() {
-    let mut world = Brokers::start(2, 1, 1, &[LEVEL_4]);
-    // The first broker's listener stands in for that of the stray process.
-    world.old_release_port = Some(9001);
+    let mut world = Brokers::start(2, 1, 1, &[]);
     let listener = broker_registration_request::Listener { host: "localhost".into(), port: 9001, ..Default::default() };
-    let level = broker_registration_request::Feature {
+    let format = broker_registration_request::Feature {
         name: "vltava.version".into(),
-        max_supported_version: 4,
+        max_supported_version: 5,
         ..Default::default()
     };
     let request = BrokerRegistrationRequest {
         broker_id: 2,
         cluster_id: world.exchange(1, 0, &DescribeClusterRequest::default()).cluster_id,
         listeners: vec![listener],
-        features: vec![level],
+        features: vec![format],
         ..Default::default()
     };
-    assert_eq!(world.exchange(1, 4, &request).error_code, ErrorCode::UNSUPPORTED_VERSION);
+    assert!(!world.exchange(1, 4, &request).error_code.is_ok());
     world.sleep_ms(5000);
     assert!(!world.lines.iter().any(|line| line.contains("registration is no longer valid")));
-    assert!(is_unfenced(&mut world, 2));
+    assert!(world.exchange(1, 12, &MetadataRequest::default()).brokers.iter().any(|broker| broker.node_id == 2));
+}
+
+/// Two brokers, of which the only voter is stopped and has format 5 in its metadata log.
+fn with_older_format() -> Brokers {
+    let mut world = Brokers::start(2, 1, 1, &[("vltava.version.max", "6")]);
+    world.kill(1);
+    let (disk, segment) = (&world.disks[0][0], "__cluster_metadata-0/00000000000000000000.log");
+    let (log, stored) = (disk.read_small(segment, 1 << 20).expect("it exists"), b"vltava.version\x026");
+    let older = |batch: &[u8]| {
+        let mut batch = batch.to_vec();
+        if let Some(at) = batch.windows(stored.len()).position(|bytes| bytes == stored) {
+            batch[at + stored.len() - 1] = b'5';
+            let checksum = record::crc32c(&batch[21..]);
+            batch[17..21].copy_from_slice(&checksum.to_be_bytes());
+        }
+        batch
+    };
+    let changed = Vec::from_iter(record::Batches::new(&log).flat_map(|batch| older(batch.expect("it is intact").1)));
+    assert_ne!(changed, log);
+    disk.write_small(segment, &changed, true).expect("the disk works");
+    world
 }
 
 #[test]
-#[should_panic(expected = "Node 1 at localhost:9001 runs Vltava 0.4 or older")]
-fn a_node_does_not_start_beside_an_old_release() {
-    let mut world = Brokers::start(1, 1, 1, &[LEVEL_4]);
-    world.old_release_port = Some(9001);
-    world.add(1);
-    world.sleep_ms(3000);
+fn an_older_format_is_migrated_when_a_broker_registers() {
+    let mut world = with_older_format();
+    world.restart(1, &[0]);
+    world.sleep_ms(15_000);
+    assert_eq!(world.exchange(1, 12, &MetadataRequest::default()).brokers.len(), 2);
+    let log = world.disks[0][0].read_small("__cluster_metadata-0/00000000000000000000.log", 1 << 20).unwrap();
+    assert_eq!(log.windows(16).filter(|bytes| bytes == b"vltava.version\x026").count(), 1);
+}
+
+#[test]
+#[should_panic(expected = "Node 2 at localhost:9002 runs Vltava 0.5 or older")]
+fn an_older_format_is_not_migrated_while_its_release_runs() {
+    let mut world = with_older_format();
+    world.old_release_port = Some(9002);
+    world.restart(1, &[0]);
+    world.sleep_ms(15_000);
 }
 
 /// Java clients keep the features of the highest epoch, and Kafka's nodes report their metadata offset.

@@ -5,7 +5,7 @@ use super::request::{AdminRequest, ApiError};
 use crate::connection::api_versions_request;
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
-use wire::{ApiKey, ApiVersionsRequest, Request, Response, own_apis};
+use wire::{ApiKey, Request, Response};
 
 /// APIs that Kafka serves only on controller listeners, or has removed. A broker is not expected to have them.
 const NOT_OF_BROKERS: [i16; 16] = [4, 5, 6, 7, 52, 53, 54, 56, 58, 59, 62, 63, 67, 70, 73, 82];
@@ -55,26 +55,22 @@ pub struct NodeVersions {
     pub is_zookeeper_broker: bool,
     /// The node is a Kafka controller that is configured for a migration from ZooKeeper (KIP-866).
     pub is_migrating_from_zookeeper: bool,
-    /// The node lists Vltava's own APIs, as every release since 0.5 does.
-    pub lists_own_apis: bool,
 }
 
 impl AdminRequest for DescribeNode {
     type Answer = NodeVersions;
 
     fn request(&self) -> Request {
-        ApiVersionsRequest { unknown_tagged_fields: own_apis::request(), ..api_versions_request() }.into()
+        api_versions_request().into()
     }
 
     fn read(&self, response: Response) -> Result<NodeVersions, ApiError> {
         /// Only a ZooKeeper controller sends this request.
         const LEADER_AND_ISR: i16 = 4;
         let Response::ApiVersions(versions) = &response else { return Err(ApiError::foreign()) };
-        let lists_own_apis = own_apis::read(&versions.unknown_tagged_fields).next().is_some();
         Ok(NodeVersions {
             is_zookeeper_broker: versions.api_keys.iter().any(|api| api.api_key == LEADER_AND_ISR),
             is_migrating_from_zookeeper: versions.zk_migration_ready,
-            lists_own_apis,
             features: DescribeFeatures.read(response)?,
         })
     }

@@ -315,7 +315,7 @@ pub(crate) fn loss(dir: PartitionDir<'_>, base: Offset, position: u32, what: &st
     let (topic, partition) = dir.path.rsplit_once('-').unwrap_or_default();
     let why = format!(
         "{what}; see \"Repair a damaged replica\" in docs/disks.md. If there is no other replica, restore the file, or \
-         accept the loss with `vltava cluster elect-leaders {topic}:{partition} --unclean`. Below vltava.version 4, \
+         accept the loss with `vltava cluster elect-leaders {topic}:{partition} --unclean`. During a live migration from Kafka, \
          create the empty file {marker} and restart the node instead"
     );
     dir.corrupt(base, position, why)

@@ -10,6 +10,9 @@ use record::{Batches, Builder, EndTransaction, Template};
 use std::sync::Arc;
 use types::{Instant, LeaderEpoch, Now, Offset, ProducerEpoch, ProducerId, Rng, Sequence, Timestamp, Uuid};
 
+/// Stands for the record of an open takeover, which the broker keeps in its state file.
+const TAKEOVER_MARKER: &str = "takeover";
+
 const NOW: Now = Now { at: Instant(0), wall: Timestamp(1_000_000) };
 const COMPACT: Cleanup = Cleanup { delete: false, compact: true };
 const EMPTY_LEGACY_CRC: u32 = 0x1294_593a;
@@ -82,7 +85,7 @@ impl Directory {
             start_offset: Offset::ZERO,
             cleaned_to: Offset::ZERO,
         };
-        let is_takeover = self.disk.exists(log::kafka::TAKEOVER_MARKER);
+        let is_takeover = self.disk.exists(TAKEOVER_MARKER);
         let evidence = log::Evidence { is_takeover, ..log::Evidence::default() };
         let (mut log, _) = recovery.run(evidence, &log::SegmentList::default(), None)?;
         log.set_high_watermark(log.end_offset());
@@ -203,7 +206,7 @@ fn a_lost_tail_ends_the_log_and_quarantines_the_later_segments() {
 #[test]
 fn only_the_first_recovery_of_an_inherited_log_accepts_gaps() {
     let directory = Directory::new(&[(0, &[0]), (4, &[4]), (8, &[8])]);
-    directory.disk.write_small(log::kafka::TAKEOVER_MARKER, &[], true).unwrap();
+    directory.disk.write_small(TAKEOVER_MARKER, &[], true).unwrap();
     log::kafka::mark_inherited(&DynDisk::new(&directory.disk), "t-0").unwrap();
     directory.disk.lose_power();
     let mut log = directory.open(Trust::PowerLost);

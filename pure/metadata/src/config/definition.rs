@@ -109,9 +109,8 @@ pub struct Definition {
     pub doc: &'static str,
     /// DescribeConfigs returns it only if it is requested by name, or set on the described topic.
     pub internal: bool,
-    /// The `vltava.version` level from which it may be set dynamically. An older controller rejects every change to a
-    /// resource that has a config which it does not know, and an older leader would not obey it.
-    pub(crate) since: i16,
+    /// Kafka has it from 4.4, so a node of an earlier Kafka release does not know it.
+    pub(crate) is_since_kafka_4_4: bool,
     /// For a topic setting, the name of the broker setting that is derived from it and provides its default.
     pub broker_default: Option<&'static str>,
     /// A list that must not be empty if it is set.
@@ -130,7 +129,7 @@ macro_rules! constructors {
                 status: Status::Active,
                 doc: "",
                 internal: false,
-                since: crate::upgrade::FIRST_RELEASE,
+                is_since_kafka_4_4: false,
                 broker_default: None,
                 needs_element: false,
             }
@@ -192,8 +191,8 @@ impl Definition {
         self
     }
 
-    pub(super) const fn since(mut self, level: i16) -> Definition {
-        self.since = level;
+    pub(super) const fn since_kafka_4_4(mut self) -> Definition {
+        self.is_since_kafka_4_4 = true;
         self
     }
 

@@ -121,7 +121,8 @@ impl ShareDelivery {
     pub fn of(
         image: &Image,
         settings: &Settings,
-        (group, has_safe_defaults): (&Text, bool),
+        group: &Text,
+        has_safe_defaults: bool,
         topic: TopicId,
     ) -> ShareDelivery {
         let (own, is_allowed) =

@@ -69,7 +69,8 @@ pub fn check_change_for_kafka(
     settings: &Settings,
     metadata_version: MetadataVersion,
     resource: &Resource,
-    (current, next): (&Overrides, &Overrides),
+    current: &Overrides,
+    next: &Overrides,
 ) -> Result<(), Refused> {
     let node = Node { pools: &THREAD_POOLS, metadata_version };
     let is_own = resource.name.parse() == Ok(settings.node_id().0);
@@ -258,7 +259,7 @@ mod tests {
             let [current, next] =
                 [current, next].map(|size| Overrides::from([(Text::from("num.io.threads"), Text::from(size))]));
             let resource = Resource::new(ResourceKind::Broker, broker);
-            check_change_for_kafka(&settings(line), MetadataVersion(30), &resource, (&current, &next)).is_ok()
+            check_change_for_kafka(&settings(line), MetadataVersion(30), &resource, &current, &next).is_ok()
         };
         assert!(accepts("", "", "8", "16") && accepts("", "", "64", "64"));
         assert!(!accepts("", "", "16", "32") && !accepts("", "", "16", "4"));

@@ -4,7 +4,7 @@ use crate::api_error::refuse;
 use crate::config::{Overrides, REMOTE_TOPIC_ID, Settings, TopicConfig};
 use crate::image::{Image, Partition};
 use crate::remote_storage::{self, READ_ONLY, URL};
-use crate::{KafkaRelease, Refused, names, upgrade};
+use crate::{KafkaRelease, Refused, capability, names};
 use types::{Text, TopicId};
 
 pub(super) fn parse_id(text: &str) -> Result<TopicId, Refused> {
@@ -16,7 +16,7 @@ pub(super) fn parse_id(text: &str) -> Result<TopicId, Refused> {
 }
 
 pub(super) fn check_cluster(image: &Image, settings: &Settings, kafka: Option<KafkaRelease>) -> Result<(), Refused> {
-    image.require(upgrade::RESTORE_POINTS)?;
+    image.require(capability::UNDELETING)?;
     if !remote_storage::is_configured(settings) || !image.has_used_bucket() {
         return refuse!(INVALID_CONFIG, "{REMOTE_TOPIC_ID} needs a bucket that is in use. Set {URL} on every node.");
     }

@@ -112,7 +112,7 @@ fn note_racks(image: &Image, command: &Command, records: &[Record]) -> Vec<Recor
         _ => return Vec::new(),
     };
     let is_skipped = |it: &Broker| it.rack.is_some() && !takes_replicas(image, it);
-    if !image.brokers().any(is_skipped) || image.require(crate::upgrade::BALANCER).is_err() {
+    if !image.brokers().any(is_skipped) || !image.is_native() {
         return Vec::new();
     }
     let next = after(image, records);
@@ -137,8 +137,7 @@ fn pin(image: &Image, settings: &Settings, command: &Command, records: &[Record]
         }
         _ => return Vec::new(),
     };
-    if named.is_empty() || image.require(crate::upgrade::BALANCER).is_err() || Mode::of_balancing(settings) != Mode::On
-    {
+    if named.is_empty() || !image.is_native() || Mode::of_balancing(settings) != Mode::On {
         return Vec::new();
     }
     let next = after(image, records);

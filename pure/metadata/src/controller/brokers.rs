@@ -62,10 +62,8 @@ pub(super) fn register(
         let same = Broker { epoch: previous.epoch, fenced, in_controlled_shutdown, ..broker.clone() };
         return Ok((vec![broker_record(&same)], previous.epoch));
     }
-    let initial_level = finalize::initial_level(image, settings, broker);
-    let mut records = first_features(image, settings, initial_level.unwrap_or_else(|| upgrade::local_level(settings)));
-    // The first level is never stored, because it is what a cluster without evidence of another has.
-    records.extend(initial_level.filter(|level| *level > upgrade::FIRST_RELEASE).map(upgrade::level_record));
+    let mut records = first_features(image, settings);
+    records.extend(finalize::on_registration(image, settings, broker));
     // Only once, so that a restart neither resets a changed password nor restores a deleted user.
     if image.feature(METADATA_VERSION).is_none() && image.users().credentials().next().is_none() {
         records.extend(users::initial(settings));
@@ -91,11 +89,8 @@ fn check(image: &Image, registration: &Registration, previous: Option<&Broker>) 
         let message = format!("Another running process is registered as broker {}.", broker.id);
         return Err(Refused::new(ErrorCode::DUPLICATE_BROKER_REGISTRATION, message));
     }
-    if broker.is_early_release() {
-        return Err(upgrade::refuse_old_release(&format!("Broker {}", broker.id)));
-    }
-    if image.has_run_vltava() && broker.is_vltava() {
-        upgrade::check_node(&format!("Broker {}", broker.id), broker.supported_level(), image.finalized_level())?;
+    if broker.is_vltava() {
+        upgrade::check_node(&format!("Broker {}", broker.id), broker.supported_format(), image.format())?;
     }
     for (name, level) in image.features() {
         let (low, high) = broker.feature_range(name).unwrap_or((0, 0));
@@ -137,12 +132,11 @@ pub(super) fn check_listener(name: &str, security_protocol: i16) -> Result<(), R
     Ok(())
 }
 
-fn first_features(image: &Image, settings: &Settings, level: i16) -> Vec<Record> {
+fn first_features(image: &Image, settings: &Settings) -> Vec<Record> {
     if image.feature(METADATA_VERSION).is_some() {
         return Vec::new();
     }
-    let records = features::initial(settings).map(|(name, level)| feature_record(&Text::from_static(name), level));
-    records.filter(|record| upgrade::check_records(level, std::slice::from_ref(record)).is_ok()).collect()
+    features::initial(settings).map(|(name, level)| feature_record(&Text::from_static(name), level)).collect()
 }
 
 /// A broker registers fenced: its leaderships move, and it is no longer eligible for logs that it may have lost.

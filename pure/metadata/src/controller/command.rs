@@ -116,7 +116,7 @@ pub enum Command {
     MoveReplicas(crate::balancer::Orders),
     /// Appends a `NoOpRecord` if there are Kafka nodes, which measure their metadata lag by the age of the last record.
     AdvanceIdleLog,
-    /// Finalizes a live migration whose last Kafka node has gone.
+    /// Makes the cluster native if its last Kafka node has gone.
     EndMigration,
     UpdateFeatures {
         updates: Vec<FeatureUpdate>,

@@ -26,7 +26,8 @@ pub(super) fn set_demotion(
 
 /// Reserves a node's stop, unless something speaks against it. Decisions are serial, so only one reservation can succeed.
 pub(super) fn begin_maintenance(
-    (image, settings): (&Image, &Settings),
+    image: &Image,
+    settings: &Settings,
     voters: &[NodeId],
     request: &Reservation,
 ) -> Result<(Vec<Record>, Reserved), Refused> {
@@ -38,7 +39,7 @@ pub(super) fn begin_maintenance(
         let message = "Maintenance is unavailable while a node runs Kafka. Use `vltava broker can-stop`.";
         return refuse!(UNSUPPORTED_VERSION, "{message}");
     }
-    let mut objections = objections((image, settings), voters, request);
+    let mut objections = objections(image, settings, voters, request);
     if !objections.is_empty() {
         // A reservation must not expire because another node is sick. The objections still speak against the stop.
         let current = image.maintenance(node).filter(|_| request.takes_over);
@@ -62,7 +63,7 @@ pub(super) fn end_maintenance(image: &Image, settings: &Settings, node: NodeId) 
     record.map(|record| with_partition_changes(image, settings, node, record)).unwrap_or_default()
 }
 
-fn objections((image, settings): (&Image, &Settings), voters: &[NodeId], request: &Reservation) -> Vec<Objection> {
+fn objections(image: &Image, settings: &Settings, voters: &[NodeId], request: &Reservation) -> Vec<Objection> {
     let node = request.node;
     let is_foreign =
         |(other, it): &(NodeId, &Maintenance)| *other != node || it.holder != request.holder && !request.takes_over;

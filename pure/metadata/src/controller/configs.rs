@@ -8,7 +8,6 @@ use crate::default_replication::{self, IMPLIED_MINIMUM, MINIMUM, Replication};
 use crate::generated::Record;
 use crate::image::Image;
 use crate::names;
-use crate::upgrade;
 use crate::{KafkaRelease, Refused, deletion_protection, remote_storage};
 use types::{ErrorCode, NodeId};
 
@@ -28,7 +27,7 @@ pub(super) fn alter(
         let result = if repeated.contains(resource) {
             Err(Refused::new(ErrorCode::INVALID_REQUEST, "Each resource must appear at most once."))
         } else {
-            alter_one(image, settings, kafka, (resource, change)).map(|changed| records.extend(changed))
+            alter_one(image, settings, kafka, resource, change).map(|changed| records.extend(changed))
         };
         altered.push((resource.clone(), result));
     }
@@ -52,7 +51,8 @@ fn alter_one(
     image: &Image,
     settings: &Settings,
     kafka: Option<KafkaRelease>,
-    (resource, change): (&Resource, &ConfigChange),
+    resource: &Resource,
+    change: &ConfigChange,
 ) -> Result<Vec<Record>, Refused> {
     check_name(image, resource)?;
     let empty = Overrides::new();
@@ -74,13 +74,13 @@ fn alter_one(
     };
     let is_cluster = resource.kind == ResourceKind::Broker && resource.name.is_empty();
     let mut records = Vec::from_iter(is_cluster.then(|| min_isr::settle(image, settings, change, &mut next)).flatten());
-    min_isr::check(image, resource, (current, &next), named.into_iter())?;
+    min_isr::check(image, resource, current, &next, named.into_iter())?;
     topic.map_or(Ok(()), |topic| deletion_protection::check_retention(settings, &topic.name, current, &next))?;
     // Last, as in Kafka: an invalid value takes precedence over an unknown topic.
     check_topic(image, resource)?;
-    super::mirror_topics::check_configs(image, resource, (current, &next))?;
+    super::mirror_topics::check_configs(image, resource, current, &next)?;
     kafka.map_or(Ok(()), |kafka| kafka.check_configs(resource, current, &next))?;
-    remote_storage::check_change(settings, kafka, resource, (current, &next))?;
+    remote_storage::check_change(settings, kafka, resource, current, &next)?;
     let resource = Resource { kind: resource.kind, name: resource.name.detached() };
     if let Some(topic) = topic.filter(|topic| image.implies_minimum(topic)) {
         if next.contains_key(MINIMUM) {
@@ -90,7 +90,6 @@ fn alter_one(
         }
     }
     records.extend(config_changes(&resource, stored, &next));
-    upgrade::check_records(image.finalized_level(), &records)?;
     Ok(records)
 }
 

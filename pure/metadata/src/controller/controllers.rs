@@ -5,7 +5,7 @@ use crate::api_error::refuse;
 use crate::config::Settings;
 use crate::generated::{Record, RegisterControllerRecord, UnregisterControllerRecord};
 use crate::image::Image;
-use crate::{Refused, upgrade};
+use crate::{Refused, capability};
 use types::NodeId;
 
 pub(super) fn register(image: &Image, registration: &RegisterControllerRecord) -> Result<Vec<Record>, Refused> {
@@ -25,7 +25,7 @@ pub(super) fn register(image: &Image, registration: &RegisterControllerRecord) -
 
 /// Leaves the voter set as it is. A controller that is still running registers again.
 pub(super) fn unregister(image: &Image, settings: &Settings, id: NodeId) -> Result<Vec<Record>, Refused> {
-    image.require(upgrade::CONTROLLER_UNREGISTRATION)?;
+    image.require(capability::CONTROLLER_UNREGISTRATION)?;
     if id == settings.node_id() {
         return refuse!(INVALID_REQUEST, "Controller {id} is the active controller: stop it before unregistering it.");
     }

@@ -19,7 +19,8 @@ const MOVED_AT_ONCE_MAX: usize = 1000;
 type Elected = Vec<(Text, PartitionIndex, Result<(), Refused>)>;
 
 pub(super) fn elect(
-    (image, settings): (&Image, &Settings),
+    image: &Image,
+    settings: &Settings,
     reports: &LogReports,
     kind: ElectionKind,
     requested: Option<&[(Text, PartitionIndex)]>,
@@ -40,15 +41,15 @@ pub(super) fn elect(
             let found = find(image, name, *index);
             let elected = found.and_then(|(topic, known)| {
                 let given_up =
-                    (kind == ElectionKind::Unclean).then(|| give_up_damage(&rules, reports, (topic, *index), known));
-                given_up.flatten().map_or_else(|| elect_one(&rules, reports, kind, (topic, *index), known), Ok)
+                    (kind == ElectionKind::Unclean).then(|| give_up_damage(&rules, reports, topic, *index, known));
+                given_up.flatten().map_or_else(|| elect_one(&rules, reports, kind, topic, *index, known), Ok)
             });
             add_result(name, *index, elected);
         }
     } else {
         for topic in image.topics() {
             for (index, partition) in (0..).map(PartitionIndex).zip(&topic.partitions) {
-                add_result(&topic.name, index, elect_one(&rules, reports, kind, (topic, index), partition));
+                add_result(&topic.name, index, elect_one(&rules, reports, kind, topic, index, partition));
             }
         }
     }
@@ -57,7 +58,8 @@ pub(super) fn elect(
 
 /// What an operator's unclean election would do. It has no plan where logs are not compared.
 pub(super) fn plan(
-    (image, settings): (&Image, &Settings),
+    image: &Image,
+    settings: &Settings,
     reports: &LogReports,
     (name, index): &(Text, PartitionIndex),
 ) -> Result<Option<ElectionPlan>, Refused> {
@@ -88,7 +90,8 @@ pub(super) fn find<'a>(
 fn give_up_damage(
     rules: &Rules<'_>,
     reports: &LogReports,
-    (topic, index): (&Topic, PartitionIndex),
+    topic: &Topic,
+    index: PartitionIndex,
     partition: &Partition,
 ) -> Option<Record> {
     let plan = reports.plan_for_leader(rules, TopicPartition { topic: topic.id, partition: index }, partition)?;
@@ -103,7 +106,8 @@ fn elect_one(
     rules: &Rules<'_>,
     reports: &LogReports,
     kind: ElectionKind,
-    (topic, index): (&Topic, PartitionIndex),
+    topic: &Topic,
+    index: PartitionIndex,
     partition: &Partition,
 ) -> Result<Record, Refused> {
     let (needed, election, code, message) = match kind {

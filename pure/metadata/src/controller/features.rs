@@ -18,7 +18,7 @@ const METADATA_VERSION_LEVEL: i16 = 33;
 const KRAFT_VERSION: &str = "kraft.version";
 
 /// The transaction protocol version (KIP-890). It may be downgraded, because every level reads the stored state.
-const TRANSACTIONS: &str = upgrade::TRANSACTION_VERSION;
+pub(super) const TRANSACTION_VERSION: &str = "transaction.version";
 
 /// Features with the lowest and highest level that a broker supports.
 pub const SUPPORTED_FEATURES: &[(&str, i16, i16)] = &[
@@ -28,7 +28,7 @@ pub const SUPPORTED_FEATURES: &[(&str, i16, i16)] = &[
     (GroupProtocol::Consumer.feature(), 0, 1),
     (GroupProtocol::Share.feature(), 0, 2),
     (GroupProtocol::Streams.feature(), 0, 1),
-    (TRANSACTIONS, 0, 2),
+    (TRANSACTION_VERSION, 0, 2),
     // Kafka's controller accepts a feature that it does not know only if the range includes 0.
     (upgrade::FEATURE, 0, upgrade::LATEST),
 ];
@@ -39,7 +39,7 @@ pub(super) fn initial(settings: &Settings) -> impl Iterator<Item = (&'static str
         let mut entries = settings.get(setting!("vltava.initial.features")).iter().rev();
         entries.find_map(|entry| entry.strip_prefix(name)?.strip_prefix('=')?.parse::<i16>().ok())
     };
-    let metadata_version = configured(METADATA_VERSION).unwrap_or(upgrade::INITIAL_METADATA_VERSION);
+    let metadata_version = configured(METADATA_VERSION).unwrap_or(MetadataVersion::INITIAL.0);
     let default = move |name: &str, highest: i16| match GroupProtocol::of_feature(name) {
         Some(protocol) => i16::from(metadata_version >= protocol.default_since()),
         None if name == METADATA_VERSION => metadata_version,
@@ -62,13 +62,11 @@ pub(super) fn update(image: &Image, settings: &Settings, updates: &[FeatureUpdat
             return refuse!(INVALID_REQUEST, "The request contains the feature {} more than once.", update.name);
         }
         if update.name == upgrade::FEATURE {
-            // First, so that levels named in the same request override those that it implies.
-            records.splice(..0, finalize::finalize(image, settings, update.level)?);
+            records.extend(finalize::finalize(image, settings, update.level)?);
         } else if check(image, update)? {
             records.push(feature_record(&update.name.detached(), update.level));
         }
     }
-    upgrade::check_records(image.finalized_level(), &records)?;
     let before = image.feature(ELIGIBLE_REPLICAS).unwrap_or(0);
     let image = super::after(image, &records);
     let level = image.feature(ELIGIBLE_REPLICAS).unwrap_or(0);
@@ -123,7 +121,7 @@ fn check(image: &Image, update: &FeatureUpdate) -> Result<bool, Refused> {
         return refuse("Can't downgrade to a newer version.".to_owned());
     }
     let may_downgrade =
-        [ELIGIBLE_REPLICAS, TRANSACTIONS].contains(&&**name) || GroupProtocol::of_feature(name).is_some();
+        [ELIGIBLE_REPLICAS, TRANSACTION_VERSION].contains(&&**name) || GroupProtocol::of_feature(name).is_some();
     if level < current && !may_downgrade {
         // An older level may be unable to represent the existing metadata.
         return refuse!(

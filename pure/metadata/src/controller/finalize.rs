@@ -1,86 +1,95 @@
-//! Decides the cluster's finalized upgrade level: for a new cluster, for one that stored none, at the end of a live
-//! migration, and on request.
+//! Decides the cluster's format: for a new cluster, for the data of an older release, at the end of a live migration, and
+//! on request.
 
+use super::features::TRANSACTION_VERSION;
 use crate::api_error::refuse;
 use crate::config::Settings;
-use crate::snapshot::{METADATA_VERSION, feature_record};
-use crate::upgrade::{
-    BALANCER, FEATURE, FIRST_RELEASE, GROUP_PROTOCOLS, TRANSACTION_VERSION, level_record, local_level,
-    migrating_record, stored_level,
-};
-use crate::{Broker, GroupProtocol, Image, Record, Refused};
+use crate::mixed_cluster::{FORMAT_BESIDE_KAFKA, KAFKA_CONTROLLER_MARKER};
+use crate::snapshot::feature_record;
+use crate::upgrade::{FEATURE, PREVIOUS, format_record, local_format, stored_format};
+use crate::{Broker, GroupProtocol, Image, MetadataVersion, Record, Refused};
 use types::{NodeId, Text};
 
-/// The level of a cluster whose first Vltava broker registers: it is new or was Kafka's, so there is no release to roll back to.
-/// It is the lower of that broker's level and this controller's.
-pub(super) fn initial_level(image: &Image, settings: &Settings, first: &Broker) -> Option<i16> {
-    let is_first = first.is_vltava() && !image.has_run_vltava();
-    is_first.then(|| first.supported_level().min(local_level(settings)))
+/// The last format that lacked consumer, share and streams groups. Its release, and the one before, stored no number.
+const UNNUMBERED: i16 = 2;
+
+/// Stores the format when the first broker of this release registers.
+///
+/// A cluster that is new or was Kafka's has no release to roll back to, so it gets the highest format that the broker and
+/// this controller support. The data of an older release is migrated to the previous format, and then finalized as usual.
+pub(super) fn on_registration(image: &Image, settings: &Settings, broker: &Broker) -> Vec<Record> {
+    if !broker.is_vltava() {
+        return Vec::new();
+    }
+    let highest = broker.supported_format().min(local_format(settings));
+    if !image.has_run_vltava() {
+        return vec![format_record(highest)];
+    }
+    let Some(old) = old_format(image, highest) else { return Vec::new() };
+    let features = missing_features(image).filter(|_| old <= UNNUMBERED);
+    features.chain([format_record(PREVIOUS)]).collect()
 }
 
-/// Stores an inferred level when a decision removes the evidence for it, such as the last ACL or the last old registration.
-pub(super) fn preserve(before: i16, had_vltava: bool, after: &Image) -> Option<Record> {
-    (had_vltava && after.finalized_level() < before).then(|| level_record(before))
+/// The format of a cluster that an older release has left. A live migration has none, and ends by [`end_migration`].
+fn old_format(image: &Image, highest: i16) -> Option<i16> {
+    let has_marker = image.brokers().any(|it| it.feature_max(KAFKA_CONTROLLER_MARKER.0).is_some());
+    // A fenced Kafka broker may be left over from an offline migration.
+    let is_kafka_running = has_marker || image.kafka_brokers().any(|it| !it.fenced);
+    match stored_format(image) {
+        Some(PREVIOUS..) => None,
+        Some(FORMAT_BESIDE_KAFKA) if is_kafka_running => None,
+        Some(format) => Some(format),
+        None if image.brokers().any(|it| it.is_vltava() && it.supported_format() == 0) => Some(UNNUMBERED),
+        None if is_kafka_running || image.brokers().any(|it| it.supported_format() >= highest) => None,
+        None => Some(UNNUMBERED),
+    }
 }
 
-/// Finalizes a live migration once every node runs Vltava. Until then, replicas are neither repaired nor healed.
-pub(super) fn end_migration(image: &Image, settings: &Settings, voters: &[NodeId]) -> Vec<Record> {
-    let own = (settings.node_id(), local_level(settings));
-    let level = image.is_migrating().then(|| image.common_level(voters, own)).flatten();
-    level.and_then(|level| finalize(image, settings, level).ok()).unwrap_or_default()
+/// Enables the features that a new cluster with this `metadata.version` has.
+fn missing_features(image: &Image) -> impl Iterator<Item = Record> {
+    let groups = GroupProtocol::ALL.map(|it| (it.feature(), 1, it.default_since()));
+    let all = groups.into_iter().chain([(TRANSACTION_VERSION, 2, MetadataVersion::INITIAL.0)]);
+    all.filter(|(name, _, since)| image.metadata_version().0 >= *since && image.feature(name).unwrap_or(0) == 0)
+        .map(|(name, level, _)| feature_record(&Text::from_static(name), level))
 }
 
-/// A cluster that is upgraded or migrated does not begin to move replicas until the operator says so.
-pub(super) fn advise(before: i16, has_past: bool, after: &Image) -> Option<Record> {
-    let is_reached = has_past && BALANCER.check(before).is_err() && after.require(BALANCER).is_ok();
-    is_reached.then(crate::balancer::advise_record)
+/// Makes the cluster native once its last Kafka node has gone. There is no release to roll back to, so nobody is asked.
+pub(super) fn end_migration(image: &Image, settings: &Settings, voters: &[NodeId]) -> Option<Record> {
+    if image.is_native() || !image.has_run_vltava() || old_format(image, local_format(settings)).is_some() {
+        return None;
+    }
+    image.common_format(settings, voters).map(|format| format_record(format.max(PREVIOUS)))
 }
 
-/// Raises the finalized level. The caller has checked the voters that are not brokers.
-pub(super) fn finalize(image: &Image, settings: &Settings, level: i16) -> Result<Vec<Record>, Refused> {
-    let current = image.finalized_level();
-    if level < current {
+/// Raises the format at the operator's request. The caller has checked the voters that are not brokers.
+pub(super) fn finalize(image: &Image, settings: &Settings, format: i16) -> Result<Option<Record>, Refused> {
+    let current = image.format();
+    if format < current {
         return refuse!(
             INVALID_UPDATE_VERSION,
-            "Cannot lower {FEATURE} from {current} to {level}: the logs may hold records that older releases cannot read."
+            "Cannot lower {FEATURE} from {current} to {format}: the logs may hold records that older releases cannot read."
         );
     }
-    if level == current {
-        return Ok(Vec::new());
+    if stored_format(image) == Some(format) {
+        return Ok(None);
     }
-    let blocker = |broker: &Broker| match (broker.id, broker.supported_level()) {
+    let blocker = |broker: &Broker| match (broker.id, broker.supported_format()) {
         (id, _) if !broker.is_vltava() => Some(format!("broker {id} runs Apache Kafka")),
-        (id, supported) if supported < level => Some(format!("broker {id} supports only {supported}")),
+        (id, supported) if supported < format => Some(format!("broker {id} is not upgraded")),
         // Its registration is that of its last run, and it may have been stopped for a rollback.
         (id, _) => (!broker.is_alive()).then(|| format!("broker {id} is not running")),
     };
     let mut blockers: Vec<String> = image.brokers().filter_map(blocker).collect();
-    if blockers.is_empty() && local_level(settings) < level {
-        blockers.push(format!("the active controller supports only {}", local_level(settings)));
+    if blockers.is_empty() && local_format(settings) < format {
+        blockers.push(format!("the active controller supports only {}", local_format(settings)));
     }
     if !blockers.is_empty() {
         return refuse!(
             INVALID_UPDATE_VERSION,
-            "Cannot finalize {FEATURE} {level}: {}. Upgrade and start every node; remove a broker that was decommissioned with \
+            "Cannot finalize {FEATURE} {format}: {}. Upgrade and start every node; remove a broker that was decommissioned with \
              `vltava broker unregister`.",
             blockers.join(", ")
         );
     }
-    let mut records = vec![level_record(level)];
-    if image.is_migrating() && stored_level(image).is_some() {
-        records.push(migrating_record(false));
-    }
-    if current == FIRST_RELEASE {
-        // As in a new cluster. It also makes the first release, which knows no levels, refuse its own registration.
-        records.push(feature_record(&Text::from_static(TRANSACTION_VERSION), 2));
-    }
-    if GROUP_PROTOCOLS.check(current).is_err() && GROUP_PROTOCOLS.check(level).is_ok() {
-        let metadata_version = image.feature(METADATA_VERSION).unwrap_or(0);
-        let is_due = |protocol: &GroupProtocol| {
-            metadata_version >= protocol.default_since() && image.feature(protocol.feature()).unwrap_or(0) == 0
-        };
-        let due = GroupProtocol::ALL.into_iter().filter(is_due);
-        records.extend(due.map(|protocol| feature_record(&Text::from_static(protocol.feature()), 1)));
-    }
-    Ok(records)
+    Ok(Some(format_record(format)))
 }

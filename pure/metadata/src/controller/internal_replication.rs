@@ -71,12 +71,7 @@ pub(super) fn raise(
 }
 
 /// Records the operator's choice if an internal topic is created with fewer replicas than the cluster could hold.
-pub(super) fn on_create(
-    image: &Image,
-    settings: &Settings,
-    (name, id): (&str, TopicId),
-    factor: usize,
-) -> Option<Record> {
+pub(super) fn on_create(image: &Image, settings: &Settings, name: &str, id: TopicId, factor: usize) -> Option<Record> {
     let (_, setting) = TOPICS.iter().find(|(internal, _)| *internal == name)?;
     (factor < configured(settings, *setting).min(image.alive_brokers().count())).then(|| choice(id, factor))
 }

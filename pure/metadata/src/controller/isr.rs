@@ -12,8 +12,10 @@ use types::{ErrorCode, NodeId};
 
 /// `waiting` is explained at [`super::Controller::set_waiting_followers`].
 pub(super) fn alter(
-    (image, settings): (&Image, &Settings),
-    (leader, epoch): (NodeId, i64),
+    image: &Image,
+    settings: &Settings,
+    leader: NodeId,
+    epoch: i64,
     changes: &[IsrChange],
     waiting: &[(NodeId, NodeId)],
 ) -> Result<(Vec<Record>, AlteredIsrs), Refused> {
@@ -23,7 +25,7 @@ pub(super) fn alter(
     let mut seen = BTreeSet::new();
     for request in changes {
         let result = if seen.insert(request.partition) {
-            alter_one((image, settings), leader, request, waiting)
+            alter_one(image, settings, leader, request, waiting)
         } else {
             Err(ErrorCode::INVALID_REQUEST)
         };
@@ -38,7 +40,8 @@ pub(super) fn alter(
 }
 
 fn alter_one(
-    (image, settings): (&Image, &Settings),
+    image: &Image,
+    settings: &Settings,
     leader: NodeId,
     request: &IsrChange,
     waiting: &[(NodeId, NodeId)],

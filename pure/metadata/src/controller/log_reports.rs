@@ -143,8 +143,10 @@ pub(super) struct LogReports {
 impl LogReports {
     pub fn receive(
         &mut self,
-        (image, settings): (&Image, &Settings),
-        (broker, broker_epoch): (NodeId, i64),
+        image: &Image,
+        settings: &Settings,
+        broker: NodeId,
+        broker_epoch: i64,
         now: Instant,
         reports: &[LogReport],
     ) -> Result<(Vec<Record>, Waiting), Refused> {
@@ -174,7 +176,7 @@ impl LogReports {
                 change.new_epoch = new_epoch;
                 records.extend(change.record(of.partition.0));
             } else if partition.leader.is_none() {
-                match self.elect(&rules, (topic, of), partition, broker) {
+                match self.elect(&rules, topic, of, partition, broker) {
                     Ok(record) => records.extend(record),
                     Err(reason) => waiting.push((of, reason)),
                 }
@@ -250,7 +252,8 @@ impl LogReports {
     fn elect(
         &self,
         rules: &Rules<'_>,
-        (topic, of): (&Topic, TopicPartition),
+        topic: &Topic,
+        of: TopicPartition,
         partition: &Partition,
         reporter: NodeId,
     ) -> Result<Option<Record>, ElectionWait> {

@@ -94,7 +94,8 @@ pub(super) fn unify(image: &Image, settings: &Settings) -> Vec<Record> {
 pub(super) fn check<'a>(
     image: &Image,
     resource: &Resource,
-    (current, next): (&Overrides, &Overrides),
+    current: &Overrides,
+    next: &Overrides,
     mut named: impl Iterator<Item = &'a Text>,
 ) -> Result<(), Refused> {
     let touches = named.any(|name| *name == *MINIMUM) || current.get(MINIMUM) != next.get(MINIMUM);

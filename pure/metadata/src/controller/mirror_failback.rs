@@ -10,8 +10,10 @@ use types::{LeaderEpoch, PartitionIndex, Rng, Timestamp, TopicId, TopicPartition
 
 /// Each cut is an unclean election of the partition's leader, after which replicas may truncate committed records.
 pub(super) fn rewind(
-    (image, settings): (&Image, &Settings),
-    (link, id): (&Link, TopicId),
+    image: &Image,
+    settings: &Settings,
+    link: &Link,
+    id: TopicId,
     cuts: &[(PartitionIndex, Cut)],
 ) -> Result<Vec<Record>, Refused> {
     let ((topic, _), rules) = (find(image, link, id)?, Rules::new(image, settings));
@@ -38,8 +40,10 @@ pub(super) fn rewind(
 
 /// Replaces the topic by an empty one with the same replicas and settings.
 pub(super) fn recreate(
-    (image, settings): (&Image, &Settings),
-    (link, id): (&Link, TopicId),
+    image: &Image,
+    settings: &Settings,
+    link: &Link,
+    id: TopicId,
     now: Timestamp,
     rng: &mut Rng,
 ) -> Result<Vec<Record>, Refused> {

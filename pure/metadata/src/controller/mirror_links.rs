@@ -7,19 +7,20 @@ use crate::config::Settings;
 use crate::generated::{Record, RemoveAccessControlEntryRecord};
 use crate::mirror::{Action, Altered, Change, Link, MirroredTopic, Spec};
 use crate::mirror::{acl_record, cut_record, link_record, pause_records, stop_record, topic_record};
-use crate::{Image, KafkaRelease, Refused, registry_topic, upgrade};
+use crate::{Image, KafkaRelease, Refused, capability, registry_topic};
 use std::collections::BTreeSet;
 use types::{ErrorCode, Rng, Text};
 
 const LINKS_MAX: usize = 32;
 
 pub(super) fn alter(
-    (image, settings): (&Image, &Settings),
+    image: &Image,
+    settings: &Settings,
     kafka: Option<KafkaRelease>,
     change: &Change,
     rng: &mut Rng,
 ) -> Result<(Vec<Record>, Altered), Refused> {
-    image.require(upgrade::MIRRORING)?;
+    image.require(capability::MIRRORING)?;
     let (name, mut failures) = (&change.link, Vec::new());
     let link = || find(image, change);
     let mut records = match &change.action {
@@ -39,14 +40,14 @@ pub(super) fn alter(
         Action::Refuse(_) => change_phases(image, link()?, &change.action, &[])?,
         Action::Remove => remove(image, link()?)?,
         Action::SyncTopics { topics, now } => {
-            mirror_topics::sync((image, settings), (link()?, *now), (topics, false), (rng, &mut failures))
+            mirror_topics::Sync::new(image, settings, link()?, *now, false).run(topics, rng, &mut failures)
         }
         Action::AdoptDiverged { topics, since } => {
-            mirror_topics::sync((image, settings), (link()?, *since), (topics, true), (rng, &mut failures))
+            mirror_topics::Sync::new(image, settings, link()?, *since, true).run(topics, rng, &mut failures)
         }
-        Action::Rewind { topic, cuts } => mirror_failback::rewind((image, settings), (link()?, *topic), cuts)?,
-        Action::Recreate { topic, now } => mirror_failback::recreate((image, settings), (link()?, *topic), *now, rng)?,
-        Action::SyncAcls(acls) => sync_acls(image, link()?, acls, (rng, &mut failures)),
+        Action::Rewind { topic, cuts } => mirror_failback::rewind(image, settings, link()?, *topic, cuts)?,
+        Action::Recreate { topic, now } => mirror_failback::recreate(image, settings, link()?, *topic, *now, rng)?,
+        Action::SyncAcls(acls) => sync_acls(image, link()?, acls, rng, &mut failures),
         Action::Stop { partition, reason } => {
             let is_own = image.read_only_mirror(partition.topic).is_some_and(|(_, topic)| topic.link == *name);
             let is_new = is_own && image.partition(*partition).is_some() && image.mirror_stop(*partition).is_none();
@@ -96,8 +97,6 @@ fn create(image: &Image, name: &Text, spec: &Spec, rng: &mut Rng) -> Result<Reco
 fn check_spec(image: &Image, name: &Text, spec: &Spec) -> Result<(), Refused> {
     // The image would lose a link that it cannot read back.
     Spec::parse(&spec.to_string()).map_err(|why| Refused::new(ErrorCode::INVALID_REQUEST, why))?;
-    // So would that of an older release, which does not know one of its topic settings.
-    spec.configs.keys().filter_map(|name| upgrade::required_by_config(name)).try_for_each(|it| image.require(it))?;
     if spec.cluster_id.is_empty() {
         return refuse!(INVALID_REQUEST, "The link must have the cluster id of its source.");
     }
@@ -183,7 +182,8 @@ fn sync_acls(
     image: &Image,
     link: &Link,
     wanted: &[Acl],
-    (rng, failures): (&mut Rng, &mut Vec<(Text, String)>),
+    rng: &mut Rng,
+    failures: &mut Vec<(Text, String)>,
 ) -> Vec<Record> {
     // Denials come first, in case there are too many ACLs for one request.
     let mut wanted = wanted.to_vec();

@@ -11,33 +11,8 @@ use types::{PartitionIndex, Rng, Text, Timestamp, TopicPartition};
 /// Bounds one decision. The link repeats its request for the other topics.
 const RECORDS_MAX: usize = 10_000;
 
-pub(super) fn sync(
-    (image, settings): (&Image, &Settings),
-    (link, now): (&Link, Timestamp),
-    (sources, are_diverged): (&[SourceTopic], bool),
-    (rng, failures): (&mut Rng, &mut Vec<(Text, String)>),
-) -> Vec<Record> {
-    let has = |phase| image.link_topics(&link.name).any(|(_, topic)| topic.phase == phase);
-    // A promotion of all topics includes those that appear meanwhile.
-    let phase = if has(Phase::Finishing) && !has(Phase::Mirroring) { Phase::Finishing } else { Phase::Mirroring };
-    let mut sync = Sync { image: image.clone(), settings, link, now, phase, are_diverged };
-    let mut records = Vec::new();
-    for source in sources {
-        match sync.topic(source, rng) {
-            Ok(changes) => {
-                super::replay(&mut sync.image, &changes);
-                records.extend(changes);
-            }
-            Err(refused) => failures.push((source.name.clone(), refused.message)),
-        }
-        if records.len() >= RECORDS_MAX {
-            break;
-        }
-    }
-    records
-}
-
-struct Sync<'a> {
+/// Creates and updates the local copies of a link's source topics.
+pub(super) struct Sync<'a> {
     /// With the changes so far.
     image: Image,
     settings: &'a Settings,
@@ -49,7 +24,31 @@ struct Sync<'a> {
     are_diverged: bool,
 }
 
-impl Sync<'_> {
+impl<'a> Sync<'a> {
+    pub fn new(image: &Image, settings: &'a Settings, link: &'a Link, now: Timestamp, are_diverged: bool) -> Sync<'a> {
+        let has = |phase| image.link_topics(&link.name).any(|(_, topic)| topic.phase == phase);
+        // A promotion of all topics includes those that appear meanwhile.
+        let phase = if has(Phase::Finishing) && !has(Phase::Mirroring) { Phase::Finishing } else { Phase::Mirroring };
+        Sync { image: image.clone(), settings, link, now, phase, are_diverged }
+    }
+
+    pub fn run(mut self, sources: &[SourceTopic], rng: &mut Rng, failures: &mut Vec<(Text, String)>) -> Vec<Record> {
+        let mut records = Vec::new();
+        for source in sources {
+            match self.topic(source, rng) {
+                Ok(changes) => {
+                    super::replay(&mut self.image, &changes);
+                    records.extend(changes);
+                }
+                Err(refused) => failures.push((source.name.clone(), refused.message)),
+            }
+            if records.len() >= RECORDS_MAX {
+                break;
+            }
+        }
+        records
+    }
+
     fn topic(&self, source: &SourceTopic, rng: &mut Rng) -> Result<Vec<Record>, Refused> {
         let (name, link) = (&source.name, self.link);
         if !link.spec.selects_topic(name) || registry_topic::is_named(self.settings, name) {
@@ -127,7 +126,7 @@ impl Sync<'_> {
         next.retain(|name, _| !self.link.spec.controls(name));
         next.extend(self.controlled(source));
         config::validate(self.settings, &resource, &next)?;
-        remote_storage::check_change(self.settings, None, &resource, (current, &next))?;
+        remote_storage::check_change(self.settings, None, &resource, current, &next)?;
         let mut records = config_changes(&resource, current, &next);
         if source.partitions > topic.partition_count() {
             let request = NewPartitions { topic: topic.name.clone(), count: source.partitions, assignments: None };
@@ -141,7 +140,8 @@ impl Sync<'_> {
 pub(super) fn check_configs(
     image: &Image,
     resource: &Resource,
-    (current, next): (&Overrides, &Overrides),
+    current: &Overrides,
+    next: &Overrides,
 ) -> Result<(), Refused> {
     let topic = image.topic_by_name(&resource.name).filter(|_| resource.kind == ResourceKind::Topic);
     let Some(link) = topic.and_then(|topic| image.link(&image.read_only_mirror(topic.id)?.1.link)) else {

@@ -127,8 +127,12 @@ impl Controller {
         self.waiting_followers = waiting;
     }
 
+    /// Below `metadata.version` 3.7, controllers do not register, so any voter may run Kafka until the migration has ended.
     fn oldest_kafka(&self) -> Option<KafkaRelease> {
-        self.image.oldest_kafka(self.voters.iter().copied())
+        let image = &self.image;
+        let may_have_more = !image.is_native() && !image.supports_controller_registration();
+        let unregistered = || may_have_more.then(|| KafkaRelease::oldest_for(image.metadata_version()));
+        image.oldest_kafka(self.voters.iter().copied()).or_else(unregistered)
     }
 
     /// The image with all decisions so far, committed or not.
@@ -142,8 +146,7 @@ impl Controller {
         let (mut records, reply) = self.dispatch(command, rng);
         records.extend(balancing::note_placements(&self.image, &self.settings, command, &records));
         records.extend(backup_history::acceptance_record(&self.image, &records));
-        let (level, had_vltava) = (self.image.finalized_level(), self.image.has_run_vltava());
-        let was_migrating = self.image.is_migrating();
+        let was_native = self.image.is_native();
         let has_past = self.image.topic_count() > 0 || self.image.brokers().next().is_some();
         let has_configs = records.iter().any(|record| matches!(record, Record::Config(_)));
         let affects_replication = records.iter().any(default_replication::is_affected_by);
@@ -156,14 +159,12 @@ impl Controller {
         if let Some(before) = before.filter(|_| affects_replication) {
             self.follow_replication(&before, command, &mut records);
         }
-        let preserved = finalize::preserve(level, had_vltava, &self.image);
-        let marker = (was_migrating && preserved.is_some()).then(|| crate::upgrade::migrating_record(true));
-        self.apply(marker.as_slice());
-        records.extend(marker);
-        let followed = preserved.or_else(|| finalize::advise(level, has_past, &self.image));
-        let is_new = !has_past && !had_vltava;
-        let followed =
-            followed.or_else(|| is_new.then_some(&self.image).and_then(crate::racks::follower_fetching_record));
+        let followed = match !was_native && self.image.is_native() {
+            // A cluster that was migrated does not begin to move replicas until the operator says so.
+            true if has_past => Some(crate::balancer::advise_record()),
+            true => crate::racks::follower_fetching_record(&self.image),
+            false => None,
+        };
         self.apply(followed.as_slice());
         records.extend(followed);
         if !records.is_empty() && std::mem::take(&mut self.aborts) {
@@ -234,7 +235,7 @@ impl Controller {
                 without_result(conditions::set_demotion(image, settings, *broker, demotion.as_ref()))
             }
             Command::BeginMaintenance(request) => {
-                split(conditions::begin_maintenance((image, settings), &self.voters, request), Reply::Maintenance)
+                split(conditions::begin_maintenance(image, settings, &self.voters, request), Reply::Maintenance)
             }
             Command::EndMaintenance { node } => {
                 (conditions::end_maintenance(image, settings, *node), Reply::Maintenance(Ok(Reserved::default())))
@@ -258,19 +259,19 @@ impl Controller {
                 split(records.map(|records| (records, ())), Reply::UnregisterController)
             }
             Command::AlterPartition { broker, epoch, partitions } => {
-                let altered = isr::alter((image, settings), (*broker, *epoch), partitions, &self.waiting_followers);
+                let altered = isr::alter(image, settings, *broker, *epoch, partitions, &self.waiting_followers);
                 split(altered, Reply::AlterPartition)
             }
             Command::ElectLeaders { kind, partitions } => {
-                let elected = elections::elect((image, settings), &self.reports, *kind, partitions.as_deref());
+                let elected = elections::elect(image, settings, &self.reports, *kind, partitions.as_deref());
                 replying(elected, Reply::ElectLeaders)
             }
             Command::PlanElections { partitions } => {
-                let plans = partitions.iter().map(|named| elections::plan((image, settings), &self.reports, named));
+                let plans = partitions.iter().map(|named| elections::plan(image, settings, &self.reports, named));
                 (Vec::new(), Reply::PlanElections(plans.collect()))
             }
             Command::ReportLogs { broker, epoch, now, reports } => {
-                split(self.reports.receive((image, settings), (*broker, *epoch), *now, reports), Reply::ReportLogs)
+                split(self.reports.receive(image, settings, *broker, *epoch, *now, reports), Reply::ReportLogs)
             }
             Command::BalanceLeaders => {
                 let (records, more) = elections::balance(image, settings);
@@ -290,9 +291,7 @@ impl Controller {
             Command::MoveReplicas(orders) => {
                 (balancing::carry_out(image, settings, &self.voters, orders), Reply::MoveReplicas)
             }
-            Command::EndMigration => {
-                (finalize::end_migration(image, settings, &self.voters), Reply::UpdateFeatures(Ok(())))
-            }
+            Command::EndMigration => without_result(finalize::end_migration(image, settings, &self.voters)),
             Command::AdvanceIdleLog => {
                 // Any record also aborts a transaction that the last controller left open, which holds back snapshots.
                 let is_needed = self.aborts || self.oldest_kafka().is_some();
@@ -321,7 +320,7 @@ impl Controller {
                 (kept(records, *validate_only), Reply::AlterQuotas(altered))
             }
             Command::AlterMirror(change) => {
-                let altered = mirror_links::alter((image, settings), self.oldest_kafka(), change, rng);
+                let altered = mirror_links::alter(image, settings, self.oldest_kafka(), change, rng);
                 let (records, reply) = split(altered, Reply::AlterMirror);
                 (kept(records, change.validate_only), reply)
             }

@@ -19,7 +19,7 @@
 //! partition becomes leaderless. The sets do not show what a disk has kept during a restart, so the brokers then report
 //! their logs, and `log_comparison` chooses the winner.
 //!
-//! Logs are compared from `vltava.version` 4, if there are several replicas and none is on a Kafka broker. Elsewhere
+//! Logs are compared in a native cluster, if there are several replicas and none is on a Kafka broker. Elsewhere
 //! the first running member of the ISR leads, or else of the ELR. If both sets are empty, the last known leader does,
 //! which counts as an unclean election whatever `unclean.leader.election.enable` is.
 //!
@@ -44,7 +44,7 @@
 use crate::config::{Settings, TopicConfig};
 use crate::generated::{PartitionChangeRecord, Record};
 use crate::image::{Broker, Image, LEADER_STAYS, Partition, Topic};
-use crate::{GIVEN_UP, MISSING, MetadataVersion, racks, upgrade};
+use crate::{GIVEN_UP, MISSING, MetadataVersion, racks};
 use std::sync::Arc;
 use types::{NodeId, PartitionIndex, TopicId};
 
@@ -54,7 +54,7 @@ pub(super) const ELIGIBLE_REPLICAS: &str = "eligible.leader.replicas.version";
 /// Whether the last follower of this partition stays eligible until the leader confirms that it runs; see
 /// [`Change::leave_on_failure`].
 pub(crate) fn confirms_sole_leader(image: &Image, partition: &Partition) -> bool {
-    keeps_eligible(image) && image.require(upgrade::CONFIRMED_SOLE_LEADERS).is_ok() && image.can_compare(partition)
+    keeps_eligible(image) && image.compares_logs(partition)
 }
 
 pub(super) fn keeps_eligible(image: &Image) -> bool {
@@ -84,7 +84,7 @@ pub(super) struct TopicRules<'a> {
 
 impl<'a> Rules<'a> {
     pub fn new(image: &'a Image, settings: &'a Settings) -> Rules<'a> {
-        let (keeps_eligible, has_comparisons) = (keeps_eligible(image), image.require(upgrade::REPLICA_REPAIR).is_ok());
+        let (keeps_eligible, has_comparisons) = (keeps_eligible(image), image.is_native());
         Rules { image, settings, keeps_eligible, has_comparisons, excluded: None, replacement: None }
     }
 

@@ -80,10 +80,10 @@ fn grow(
         }
         Some(chosen) => (current..)
             .zip(chosen)
-            .map(|(index, chosen)| assign(image, (PartitionIndex(index), chosen), replicas, rack))
+            .map(|(index, chosen)| assign(image, PartitionIndex(index), chosen, replicas, rack))
             .collect::<Result<_, _>>()?,
         None => placer
-            .place((added, i16::try_from(replicas).unwrap_or(i16::MAX)), false, rack, rng)?
+            .place(added, i16::try_from(replicas).unwrap_or(i16::MAX), false, rack, rng)?
             .into_iter()
             .map(|replicas| new_partition(image, replicas, rack).expect("each is assigned a live broker"))
             .collect(),

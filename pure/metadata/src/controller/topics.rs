@@ -12,7 +12,6 @@ use crate::image::{Image, Partition};
 use crate::names::{self, collision_key};
 use crate::placement::{Placer, new_partition};
 use crate::snapshot::partition_record;
-use crate::upgrade;
 use crate::{KafkaRelease, Refused, racks, registry_topic, remote_storage};
 use std::collections::{BTreeMap, BTreeSet};
 use types::limits::{PARTITIONS_PER_TOPIC_MAX, TOPICS_PER_REQUEST_MAX};
@@ -183,9 +182,7 @@ impl Batch<'_> {
         }
         let configs = config_changes(&resource, &Overrides::new(), &set);
         self.kafka.map_or(Ok(()), |kafka| kafka.check_configs(&resource, &Overrides::new(), &set))?;
-        remote_storage::check_change(self.settings, self.kafka, &resource, (&Overrides::new(), &set))?;
-        upgrade::check_topic(self.image, &topic.name)?;
-        upgrade::check_records(self.image.finalized_level(), &configs)?;
+        remote_storage::check_change(self.settings, self.kafka, &resource, &Overrides::new(), &set)?;
         let rack = racks::leader_rack(&set);
         let mut partitions =
             if topic.assignments.is_empty() { self.automatic(topic, rack, rng)? } else { self.manual(topic, rack)? };
@@ -223,7 +220,8 @@ impl Batch<'_> {
         self.records.extend(internal_replication::on_create(
             self.image,
             self.settings,
-            (&topic.name, created.id),
+            &topic.name,
+            created.id,
             replicas,
         ));
         self.taken.extend(collision_key(&topic.name).map(|key| (key, topic.name.clone())));
@@ -293,7 +291,7 @@ impl Batch<'_> {
             _ => return refuse!(INVALID_PARTITIONS, "The partition count must be positive, or -1 for the default."),
         };
         self.budget.take(count, count)?;
-        let placed = self.placer.place((count, replication_factor), topic.living_only, leader_rack, rng)?;
+        let placed = self.placer.place(count, replication_factor, topic.living_only, leader_rack, rng)?;
         let partitions = placed.into_iter().map(|replicas| new_partition(self.image, replicas, leader_rack));
         Ok(partitions.map(|partition| partition.expect("each is assigned a live broker")).collect())
     }
@@ -309,7 +307,7 @@ impl Batch<'_> {
         let mut replicas_of_first = None;
         for (index, replicas) in &topic.assignments {
             let replicas_expected = *replicas_of_first.get_or_insert(replicas.len());
-            let partition = assign(self.image, (*index, replicas), replicas_expected, leader_rack)?;
+            let partition = assign(self.image, *index, replicas, replicas_expected, leader_rack)?;
             if assigned.insert(*index, partition).is_some() {
                 return refuse!(INVALID_REPLICA_ASSIGNMENT, "The assignment repeats partition {index}");
             }
@@ -352,7 +350,8 @@ impl PartitionBudget {
 /// Builds a partition from a manual assignment.
 pub(super) fn assign(
     image: &Image,
-    (index, replicas): (PartitionIndex, &[NodeId]),
+    index: PartitionIndex,
+    replicas: &[NodeId],
     replicas_expected: usize,
     leader_rack: Option<&str>,
 ) -> Result<Partition, Refused> {

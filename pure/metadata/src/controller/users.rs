@@ -8,7 +8,7 @@ use crate::generated::{
 };
 use crate::image::Image;
 use crate::users::{SCRAM_SHA_256, SCRAM_SHA_512, parse_credential};
-use crate::{cluster_state, upgrade};
+use crate::{capability, cluster_state};
 use std::collections::BTreeSet;
 use types::Text;
 
@@ -100,7 +100,7 @@ pub(super) fn initial_admin(image: &Image, credentials: &[UserScramCredentialRec
     let mut records = Vec::new();
     for admin in credentials {
         let marker = format!("vltava.initial.admin.{}", admin.name);
-        if cluster_state::get(image, &marker).is_some() || image.require(upgrade::SCRAM_USERS).is_err() {
+        if cluster_state::get(image, &marker).is_some() || image.require(capability::SCRAM_USERS).is_err() {
             continue;
         }
         records.push(cluster_state::record(&marker, Some(1)));

@@ -119,14 +119,10 @@ const NODES: &[Code] = &[
         .traits(&[Severe]),
     warning("unfinalized_upgrade")
         .means(
-            "Every registered node has run a newer release for a week, or for ten minutes if the cluster's level lacks repair, \
-             healing or demotion.",
+            "Every registered node has run a newer release for a week, or no Kafka node has been registered for ten minutes \
+             and the migration has not ended.",
         )
         .remedy("[Finalize](restarts.md#finalize) the upgrade.")
-        .names(Names::Nothing),
-    warning("unlisted_node")
-        .means("A node authenticates as a user that will be refused once the upgrade is finalized.")
-        .remedy("Add the user to `super.users`.")
         .names(Names::Nothing),
 ];
 
@@ -484,7 +480,7 @@ const BUCKET: &[Code] = &[
     warning("remote_storage_off")
         .means("The bucket is not in use yet.")
         .remedy(
-            "Check that the upgrade is finalized, that no node runs Kafka, that every node has the URL, and that \
+            "Check that no node runs Kafka, that every node has the URL, and that \
              the active controller reaches it.",
         )
         .names(Names::Topics)

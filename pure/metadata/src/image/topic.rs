@@ -6,9 +6,9 @@ use types::{LeaderEpoch, NodeId, PartitionIndex, Text, TopicId, Uuid};
 
 /// The directory that Kafka's controller gives a new replica until its broker reports one (KIP-858).
 pub(crate) const UNASSIGNED: Uuid = Uuid([0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 1]);
-/// The directory of an offline replica. Brokers report `Image::lost_directory`, which older releases understand too.
+/// The directory of an offline replica.
 pub const LOST: Uuid = Uuid([0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 2]);
-/// The directory of a partition's only replica, if its broker cannot find it. Kafka and older releases take it for an offline
+/// The directory of a partition's only replica, if its broker cannot find it. Kafka takes it for an offline
 /// directory, because no broker registers it. It is one of the ids that Kafka reserves.
 pub const MISSING: Uuid = Uuid([0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 99]);
 /// The directory of a damaged replica that an operator's unclean election has chosen. Its broker gives up the damaged records,

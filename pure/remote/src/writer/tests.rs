@@ -77,11 +77,15 @@ struct Node {
 
 impl Node {
     fn new(bucket: &Arc<CountingBucket>, config: Config) -> Node {
+        Node::with_layout(bucket, config, Layout::default())
+    }
+
+    fn with_layout(bucket: &Arc<CountingBucket>, config: Config, layout: Layout) -> Node {
         let now = Now { at: Instant(0), wall: Timestamp(1) };
         let config = Config { remote: RemoteConfig { uploads: true, ..config.remote }, ..config };
         let identity = Identity { folder: "t-0".into(), topic: TopicId::ZERO };
         let log = Log::create(DynDisk::new(&MemoryDisk::new(1)), identity, Arc::new(config), now);
-        let mut manager = Manager::new(Storage::new(bucket.clone(), Layout::default()), "c".into(), ShardId(0), now);
+        let mut manager = Manager::new(Storage::new(bucket.clone(), layout), "c".into(), ShardId(0), now);
         let tuning = Tuning {
             upload_interval_ms: INTERVAL_MS,
             task_interval_ms: 30_000,
@@ -91,7 +95,6 @@ impl Node {
             ..Tuning::default()
         };
         manager.configure(tuning, 0);
-        manager.allow_small_uploads(true);
         Node { bucket: bucket.clone(), manager, log, now, epoch: LeaderEpoch(0), is_leader: true, uncommitted: 0 }
     }
 
@@ -208,34 +211,31 @@ fn a_leader_change_does_not_delay_an_upload() {
 /// Over ten days, with merges, sweeps, a new segment each day, and three days of retention.
 #[test]
 fn requests_of_a_slow_partition_per_hour() {
-    let measure = |allows_small_uploads| {
-        let mut node = Node::new(&Arc::default(), Config { segment_bytes: 288 * 76, ..Config::default() });
-        node.manager.allow_small_uploads(allows_small_uploads);
-        for end in 1..=2880 {
-            node.upload(1);
-            assert_eq!(node.reported(), Some(end), "the restore point is one interval old");
-            if end % 288 == 0 && end > 3 * 288 {
-                node.log.discard(node.now, Span::Before(Offset(end - 3 * 288)), Reason::DeleteRecords).unwrap();
-            }
+    let mut node = Node::new(&Arc::default(), Config { segment_bytes: 288 * 76, ..Config::default() });
+    for end in 1..=2880 {
+        node.upload(1);
+        assert_eq!(node.reported(), Some(end), "the restore point is one interval old");
+        if end % 288 == 0 && end > 3 * 288 {
+            node.log.discard(node.now, Span::Before(Offset(end - 3 * 288)), Reason::DeleteRecords).unwrap();
         }
-        let CountingBucket { puts, lists, gets, deletes, memory } = &*node.bucket;
-        let [puts, lists, gets, deletes] = [puts, lists, gets, deletes].map(|it| f64::from(it.load(Relaxed)) / 240.0);
-        assert!(stored(memory, &keys()).ends_with(&Vec::from_iter(7 * 288..2880)));
-        format!("PUT {puts:.1} LIST {lists:.1} GET {gets:.1} DELETE {deletes:.1}; {} objects", memory.objects().len())
-    };
-    expect!["PUT 36.0 LIST 12.1 GET 0.0 DELETE 12.0; 66 objects"].assert_eq(&measure(false));
-    expect!["PUT 24.0 LIST 12.1 GET 0.0 DELETE 12.0; 34 objects"].assert_eq(&measure(true));
+    }
+    let CountingBucket { puts, lists, gets, deletes, memory } = &*node.bucket;
+    let [puts, lists, gets, deletes] = [puts, lists, gets, deletes].map(|it| f64::from(it.load(Relaxed)) / 240.0);
+    assert!(stored(memory, &keys()).ends_with(&Vec::from_iter(7 * 288..2880)));
+    let measured =
+        format!("PUT {puts:.1} LIST {lists:.1} GET {gets:.1} DELETE {deletes:.1}; {} objects", memory.objects().len());
+    expect!["PUT 24.0 LIST 12.1 GET 0.0 DELETE 12.0; 34 objects"].assert_eq(&measured);
 }
 
 #[test]
 fn a_partition_with_both_layouts_is_restored_even_without_its_manifest() {
     for loses_manifest in [false, true] {
-        let mut node = Node::with_uploads(0);
-        for is_allowed in [false, true] {
-            node.manager.allow_small_uploads(is_allowed);
-            node.upload(2);
-        }
-        assert_eq!([".log", ".index"].map(|suffix| node.bucket.keys(suffix).len()), [4, 2]);
+        // One record fits a chunk, and two do not.
+        let layout = Layout { chunk_bytes: 100, ..Layout::default() };
+        let mut node = Node::with_layout(&Arc::default(), Config::default(), layout);
+        node.write();
+        node.upload(3);
+        assert_eq!([".log", ".index"].map(|suffix| node.bucket.keys(suffix).len()), [3, 1]);
         assert_eq!(inspect(&*node.bucket, Depth::Listing).damage(), []);
         node.bucket.memory.objects().retain(|key, _| !(loses_manifest && key.ends_with(".manifest")));
         assert_eq!(restore(&*node.bucket), [0, 1, 2, 3]);

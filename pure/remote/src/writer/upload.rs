@@ -289,8 +289,7 @@ impl Writer {
             Ok(exported) => {
                 let index = Arc::new(Index::of(&exported, context.storage.layout.part_chunks));
                 let segment = index.extent(upload.id, upload.base, context.now.wall);
-                let is_small =
-                    context.allows_small_uploads && segment.bytes <= u64::from(context.storage.layout.chunk_bytes);
+                let is_small = segment.bytes <= u64::from(context.storage.layout.chunk_bytes);
                 // A separate index preserves the outcomes of transactions if their markers are lost.
                 let has_markers = exported.newest_marker != types::Timestamp::NONE;
                 let trailer = if is_small && !has_markers { trailer::encode(&segment, &index) } else { None };

@@ -185,7 +185,7 @@ impl Client {
 
     /// Describes what an unclean election would do for each partition: `None` where logs are not compared.
     ///
-    /// Fails with [`Error::Unsupported`] on Apache Kafka, and below `vltava.version` 4.
+    /// Fails with [`Error::Unsupported`] on Apache Kafka, and during a live migration from it.
     pub async fn plan_elections(
         &self,
         partitions: Vec<TopicPartition>,
@@ -196,7 +196,7 @@ impl Client {
     /// Has a broker verify its replicas of these partitions, unless it began to within `max_age`. To follow the scrubs, repeat
     /// the call with the time since the first one.
     ///
-    /// Fails with [`Error::Unsupported`] on Apache Kafka, and below `vltava.version` 4.
+    /// Fails with [`Error::Unsupported`] on Apache Kafka, and during a live migration from it.
     pub async fn scrub_replicas(
         &self,
         node: NodeId,
@@ -209,7 +209,7 @@ impl Client {
 
     /// A broker's health issues: those of its `/health`, except slow disks, certificates and its own advertised address.
     ///
-    /// Fails with [`Error::Unsupported`] on Apache Kafka and on releases below `vltava.version` 4, as the next two do.
+    /// Fails with [`Error::Unsupported`] on Apache Kafka and during a live migration from it, as the next two do.
     pub async fn health_issues(&self, node: NodeId) -> Result<Vec<crate::HealthIssue>, Error> {
         self.call(Target::Node(node), client::admin::DescribeHealth).await
     }
@@ -225,7 +225,7 @@ impl Client {
         self.call(Target::Any, client::admin::DescribePlan).await
     }
 
-    /// The nodes that are degraded or in maintenance, as the broker `via` knows them. There are none below `vltava.version` 5.
+    /// The nodes that are degraded or in maintenance, as the broker `via` knows them.
     ///
     /// Fails with [`Error::Unsupported`] where [`Client::health_issues`] does.
     pub async fn node_conditions(&self, via: NodeId) -> Result<Vec<NodeCondition>, Error> {
@@ -236,7 +236,7 @@ impl Client {
     /// ask the node for [its own reasons](Client::stop_reasons) first.
     ///
     /// # Errors
-    /// [`Error::Unsupported`] on Apache Kafka and older releases, and `UNSUPPORTED_VERSION` below `vltava.version` 5.
+    /// [`Error::Unsupported`] on Apache Kafka, and `UNSUPPORTED_VERSION` during a live migration from it.
     pub async fn alter_maintenance(&self, request: AlterMaintenance) -> Result<MaintenanceDecision, Error> {
         self.call(Target::Any, request).await
     }

@@ -6,6 +6,7 @@ use broker::config::METADATA_HOME;
 use broker::origin::FORK_OFFSETS;
 use broker::remote::rehearsal;
 use broker::types::{NodeId, Text};
+use broker::upgrade;
 use bytes::Bytes;
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpStream, ToSocketAddrs, UdpSocket};
@@ -151,7 +152,8 @@ pub fn refuse_outdated_peers(config: &Config) -> Result<(), String> {
         connect(node).ok()?;
         let versions = node_versions(node, &security)?;
         let feature_max = |name: &str| versions.features.features.get(name).map(|feature| feature.supported.1);
-        broker::upgrade::check_peer(&node.to_string(), feature_max, versions.lists_own_apis).err()
+        let format = versions.features.features.get(upgrade::FEATURE).map(|it| it.level).filter(|it| *it > 0);
+        upgrade::check_peer(&node.to_string(), feature_max, format).err()
     };
     in_parallel(peers(config), LOOKUP_MAX, refusal).pop().map_or(Ok(()), |refused| Err(refused.message))
 }

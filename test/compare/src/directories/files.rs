@@ -39,10 +39,8 @@ pub fn simulate_reboot(layout: &Layout) -> Result<()> {
     let dirs = log_dirs(layout).chain(layout.nodes().filter_map(|node| layout.metadata_dir(node)));
     let other_boot = Uuid([0x5a; 16]).to_string();
     for dir in dirs {
-        let (marker, state) = (dir.join(".vltava_boot"), dir.join(".vltava_state"));
-        if marker.exists() {
-            write(&marker, other_boot.clone())?;
-        } else if let Ok(text) = fs::read_to_string(&state) {
+        let state = dir.join(".vltava_state");
+        if let Ok(text) = fs::read_to_string(&state) {
             let is_boot = |line: &str| line.strip_prefix("recovery ").and_then(Uuid::parse).is_some();
             let change =
                 |line: &str| if is_boot(line) { format!("recovery {other_boot}\n") } else { format!("{line}\n") };

@@ -20,7 +20,7 @@ fn run(seed: u64) {
     cluster.scenario.topics[0].configs.push(("vltava.leader.rack".to_owned(), rack(preferred)));
     let world =
         &mut cluster.world_with(false, &[("leader.imbalance.check.interval.seconds".to_owned(), "1".to_owned())]);
-    (0..cluster.count()).for_each(|process| super::rolling::set(world, process, ("broker.rack", rack(process))));
+    (0..cluster.count()).for_each(|process| super::rolling::set(world, process, "broker.rack", rack(process)));
     cluster.boot_all(world);
     cluster.scenario.administrate(world);
     cluster.scenario.people(world);

@@ -1,4 +1,4 @@
-//! A rolling upgrade from an earlier level, beside the other faults. An old node is this build with `vltava.version.max`.
+//! A rolling upgrade from the previous format, beside the other faults. An old node is this build with `vltava.version.max`.
 
 use super::{Cluster, RECOVERY_MS};
 use crate::actors::Finalizer;
@@ -11,26 +11,21 @@ use std::cell::Cell;
 use std::rc::Rc;
 use types::Text;
 
-const LEVEL_MAX: &str = "vltava.version.max";
-const LATEST: i16 = 7;
+const FORMAT_MAX: &str = "vltava.version.max";
+pub(super) const PREVIOUS: i16 = 6;
+pub(super) const LATEST: i16 = 7;
 
 impl Cluster {
     pub(super) fn upgrade_settings(&self) -> Option<(String, String)> {
-        // Derived without a draw, so that the other settings of a seed stay the same.
-        let mut rng = self.scenario.rng.clone();
-        let level = match (3..LATEST - 1).find(|_| rng.one_in(2)) {
-            Some(level) if level > 3 || rng.one_in(2) => level,
-            Some(_) | None => LATEST - 1,
-        };
-        self.has(Part::Upgrade).then(|| (LEVEL_MAX.to_owned(), level.to_string()))
+        self.has(Part::Upgrade).then(|| (FORMAT_MAX.to_owned(), PREVIOUS.to_string()))
     }
 
     pub(super) fn upgrade_one(&mut self, world: &mut Sim) {
-        // A new cluster stores its level with the first registration, which precedes any topic.
-        let has_level = !self.scenario.oracle.borrow().partitions.is_empty();
+        // A new cluster stores its format with the first registration, which precedes any topic.
+        let has_format = !self.scenario.oracle.borrow().partitions.is_empty();
         let is_up = world.processes.iter().all(|it| it.is_up());
-        types::mark!("upgrade-before-first-level", self.has(Part::Upgrade) && is_up && !has_level);
-        if self.has(Part::Upgrade) && self.scenario.rng.one_in(6) && is_up && has_level {
+        types::mark!("upgrade-before-first-level", self.has(Part::Upgrade) && is_up && !has_format);
+        if self.has(Part::Upgrade) && self.scenario.rng.one_in(6) && is_up && has_format {
             self.upgrade_next(world);
         }
     }
@@ -38,7 +33,7 @@ impl Cluster {
     /// Returns false if every node is upgraded.
     fn upgrade_next(&mut self, world: &mut Sim) -> bool {
         let is_old = |process: &usize| {
-            world.processes[*process].program.settings.shown(LEVEL_MAX) != Some(LATEST.to_string().into())
+            world.processes[*process].program.settings.shown(FORMAT_MAX) != Some(LATEST.to_string().into())
         };
         let Some(process) = (0..self.count()).find(is_old) else { return false };
         self.install(world, process, LATEST);
@@ -62,9 +57,9 @@ impl Cluster {
         self.wait_until_healthy(world);
     }
 
-    /// Restarts a node, cleanly or not, as a release of this level.
-    pub(super) fn install(&mut self, world: &mut Sim, process: usize, level: i16) {
-        set(world, process, (LEVEL_MAX, level.to_string()));
+    /// Restarts a node, cleanly or not, as a release of this format.
+    pub(super) fn install(&mut self, world: &mut Sim, process: usize, format: i16) {
+        set(world, process, FORMAT_MAX, format.to_string());
         if self.scenario.rng.one_in(2) {
             self.stop(world, process);
             world.run(world.now().at.plus_ms(500));
@@ -76,7 +71,7 @@ impl Cluster {
 }
 
 /// Changes a static setting for the next start of a process.
-pub(super) fn set(world: &mut Sim, process: usize, (name, value): (&'static str, String)) {
+pub(super) fn set(world: &mut Sim, process: usize, name: &'static str, value: String) {
     let settings = &mut world.processes[process].program.settings;
     let names = definitions(ResourceKind::Broker).map(|definition| definition.name);
     let mut given: Vec<_> =

@@ -9,7 +9,7 @@ use crate::membership::controller::Active;
 use crate::membership::controller::voter_features::PendingUpdate;
 use metadata::controller::{Command, Decision, NewTopic, Registration, Reply};
 use metadata::names::is_internal;
-use metadata::{Broker, upgrade};
+use metadata::{Broker, capability};
 use std::collections::BTreeSet;
 use std::task::Poll::{self, Pending, Ready};
 use types::{ErrorCode, Instant, LeaderEpoch};
@@ -28,32 +28,14 @@ impl Membership {
         shard_op: ControllerOp,
         to: ReplyTo,
     ) -> Poll<Outcome> {
-        let is_active = self.active_epoch().is_some();
-        match shard_op {
-            ControllerOp::Register { broker, last_stop } if is_active => {
-                self.admit_broker(context, broker, last_stop, to)
-            }
-            // The broker then registers again, and logs the refusal.
-            ControllerOp::Decide(Command::Heartbeat(heartbeat))
-                if is_active && self.release_check.is_old(heartbeat.broker) =>
-            {
-                Ready(Outcome::refused(ErrorCode::STALE_BROKER_EPOCH, ""))
-            }
-            shard_op => self.run_controller_op(context, shard_op, to),
+        if matches!(shard_op, ControllerOp::Register { .. }) && self.must_delay_migration(context) {
+            return Ready(Outcome::refused(ErrorCode::NOT_CONTROLLER, ""));
         }
-    }
-
-    pub(in crate::membership) fn run_controller_op(
-        &mut self,
-        context: &mut Context,
-        shard_op: ControllerOp,
-        to: ReplyTo,
-    ) -> Poll<Outcome> {
         let Some(controller_host) = &mut self.controller_host else {
             return Ready(Outcome::refused(ErrorCode::NOT_CONTROLLER, ""));
         };
         if let ControllerOp::Decide(command) = &shard_op
-            && let Err(refused) = upgrade::check_command(&controller_host.image, command)
+            && let Err(refused) = capability::check_command(&controller_host.image, command)
         {
             return Ready(Outcome::refused(refused.code, refused.message));
         }

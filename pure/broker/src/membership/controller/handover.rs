@@ -5,7 +5,7 @@ use crate::interface::Level;
 use crate::membership::Membership;
 use log::Disk;
 use metadata::condition::Condition;
-use metadata::{Broker, Image, upgrade};
+use metadata::{Broker, Image};
 use types::NodeId;
 
 /// The time between two handovers of one node. It may be elected again, and must not keep the cluster without a controller.
@@ -73,7 +73,7 @@ impl Membership {
             broker.is_vltava() && context.now.at.ms_since(*heard_at) > silence_ms_max
         };
         let others = || context.image.alive_brokers().filter(|broker| broker.id != context.node.id);
-        others().nth(1).is_some() && others().all(is_silent) && context.image.require(upgrade::CONDITIONS).is_ok()
+        others().nth(1).is_some() && others().all(is_silent) && context.image.is_native()
     }
 
     /// A controller that cannot append can decide nothing, not even its own demotion.

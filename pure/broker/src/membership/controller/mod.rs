@@ -24,7 +24,7 @@ use crate::membership::zookeeper_mirror;
 use bytes::Bytes;
 use metadata::config::Settings;
 use metadata::controller::{Command, Controller, Decision, Liveness, Reply};
-use metadata::{Delta, Image, Record, upgrade, wire_version};
+use metadata::{Delta, Image, Record, wire_version};
 use quorum::{AppendError, Entry, SnapshotId};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use types::limits::STRING_BYTES_MAX;
@@ -223,11 +223,7 @@ impl ControllerHost {
         let voters = self.store.quorum().into_iter().flat_map(|quorum| quorum.voters().iter());
         active.machine.set_voters(voters.map(|voter| voter.id));
         active.machine.set_time(now.at);
-        let level = active.machine.image().finalized_level();
         let decision = active.machine.decide(command, rng);
-        if let Err(refused) = upgrade::check_records(level, &decision.records) {
-            return (decision, Err((refused.code, refused.message)));
-        }
         if decision.records.is_empty() && (active.waiting.is_empty() || to.is_none()) {
             return (decision, Ok(true));
         }

@@ -26,10 +26,9 @@ impl Membership {
     /// Publishes the committed changes to all shards, and then replies to their requests.
     pub(crate) fn publish_committed(&mut self, context: &mut Context) {
         let Some(controller_host) = &self.controller_host else { return };
-        let (supported, image) = (upgrade::local_level(&context.given), &controller_host.image);
+        let (supported, image) = (upgrade::local_format(&context.given), &controller_host.image);
         if supported < upgrade::LATEST
-            && image.has_run_vltava()
-            && let Err(refused) = upgrade::check_node("this node", supported, image.finalized_level())
+            && let Err(refused) = upgrade::check_node("this node", supported, image.format())
         {
             return context.out.push(Output::Fatal { reason: refused.message });
         }

@@ -1,6 +1,6 @@
 //! Checks controller-only voters before feature levels change.
 //!
-//! Kafka checks their controller registrations. At a low `vltava.version` or `metadata.version`, a registration may be missing,
+//! Kafka checks their controller registrations. At a low `metadata.version`, a registration may be missing,
 //! or stale after a rollback. The active controller therefore sends each an ApiVersions request.
 
 use crate::context::Context;
@@ -37,7 +37,7 @@ impl Membership {
         }
         let image = controller_host.image();
         let is_raise = |update: &&FeatureUpdate| match update.name.as_str() {
-            upgrade::FEATURE => update.level > image.finalized_level(),
+            upgrade::FEATURE => update.level > image.format() || !image.is_native(),
             name => update.level > image.feature(name).unwrap_or(0),
         };
         let raised: Vec<FeatureUpdate> = pending.updates.iter().filter(is_raise).cloned().collect();
@@ -98,7 +98,7 @@ fn check(response: &ApiVersionsResponse, updates: &[FeatureUpdate]) -> Result<()
         if name == upgrade::FEATURE && !upgrade::is_vltava(max) {
             return Err("runs Apache Kafka".to_owned());
         }
-        let supported = if name == upgrade::FEATURE { upgrade::level_of(max) } else { max(name).unwrap_or(0) };
+        let supported = max(name).unwrap_or(0);
         if supported < *level {
             return Err(format!("supports only {name} {supported}"));
         }

@@ -6,7 +6,6 @@ use crate::interface::Level;
 use crate::membership::Membership;
 use bytes::Bytes;
 use log::{Disk, DiskError, DiskFile, DynDisk, Open};
-use metadata::upgrade;
 use quorum::Entry;
 use types::{Instant, Offset};
 use zookeeper_log::{LocalCopy, Position};
@@ -62,11 +61,7 @@ impl Membership {
         let disk = store.disk().preferred();
         let mut writer = std::mem::take(&mut controller_host.store.local_copy);
         let snapshot = || controller_host.image().encoded_snapshot().collect();
-        let encode_later = match controller_host.image().require(upgrade::ZOOKEEPER_CONTINUATIONS) {
-            Ok(()) => LocalCopy::encode_continuation,
-            Err(_) => LocalCopy::encode,
-        };
-        if let Err(error) = writer.write((&disk, now), position, snapshot, encode_later) {
+        if let Err(error) = writer.write(&disk, now, position, snapshot) {
             context.log(
                 Level::Warn,
                 format!("failed to update the local copy of the metadata in ZooKeeper, retrying: {error}"),
@@ -105,10 +100,10 @@ impl CopyWriter {
     /// Brings the file to `position`. Of several failures in a row, only the first is returned.
     fn write(
         &mut self,
-        (disk, now): (&DynDisk, Instant),
+        disk: &DynDisk,
+        now: Instant,
         position: Position,
         snapshot: impl FnOnce() -> Vec<Bytes>,
-        encode_later: fn(&LocalCopy) -> Bytes,
     ) -> Result<(), DiskError> {
         let (records, end_offset) = (std::mem::take(&mut self.pending), position.end_offset);
         let can_append = |file: &Written| {
@@ -116,7 +111,7 @@ impl CopyWriter {
                 && file.bytes < 2 * file.snapshot_bytes + SLACK_BYTES
         };
         let written = if let Some(file) = self.file.take().filter(can_append) {
-            let frame = encode_later(&LocalCopy { position, records });
+            let frame = LocalCopy { position, records }.encode_continuation();
             let appended = disk.open(FILE, Open::Write).and_then(|open| open.write_at(file.bytes, &[&frame]));
             appended.map(|()| Written { end_offset, bytes: file.bytes + frame.len() as u64, ..file })
         } else {

@@ -189,7 +189,8 @@ impl MetadataStore {
     pub fn move_to_quorum(
         &mut self,
         now: Now,
-        (id, voters): (SnapshotId, Vec<Voter>),
+        id: SnapshotId,
+        voters: Vec<Voter>,
         records: impl IntoIterator<Item = Bytes>,
         rng: Rng,
     ) -> Result<(), String> {

@@ -23,7 +23,7 @@ const TURN_MS: u64 = 1;
 
 pub(super) struct RemoteStorage {
     manager: Manager,
-    /// The upgrade is finalized, and no broker runs Kafka.
+    /// No broker runs Kafka.
     is_active: bool,
     /// The partitions that this broker is elected for, but does not lead yet.
     elected: BTreeSet<TopicPartition>,
@@ -52,7 +52,6 @@ impl Replicas {
         let tuning = context.remote_tuning();
         let has_switched = tuning != remote::Tuning { backup_offset: tuning.backup_offset, ..*remote.manager.tuning() };
         remote.manager.configure(tuning, context.image.offset.max(0).unsigned_abs());
-        remote.manager.allow_small_uploads(context.image.require(metadata::upgrade::SMALL_UPLOADS).is_ok());
         let is_active = context.image.allows_remote_storage();
         if std::mem::replace(&mut remote.is_active, is_active) != is_active || has_switched {
             let open: Vec<TopicPartition> = self.table.replicas().map(|(partition, _)| partition).collect();

@@ -1,7 +1,7 @@
 //! Reports logs to the controller (ReportLogs): those of leaderless partitions, those that have lost records but still count as
 //! complete, those that serve with unreadable offsets, and those whose scrub a reassignment awaits.
 //!
-//! Below `vltava.version` 4, and for a partition with a replica on Kafka, elections do not compare logs. A replica that
+//! During a live migration, and for a partition with a replica on Kafka, elections do not compare logs. A replica that
 //! lost its directory can then lead, typically after a restart of the whole cluster:
 //!
 //! | The leader lost | Its intact followers |
@@ -115,7 +115,7 @@ impl Replicas {
         context.set_timer_by(&mut self.repairs.reports.repeat_at, at, Deadline::LogReports);
     }
 
-    fn adopt_start(&mut self, context: &mut Context, partition: TopicPartition, (epoch, start): (LeaderEpoch, Offset)) {
+    fn adopt_start(&mut self, context: &mut Context, partition: TopicPartition, epoch: LeaderEpoch, start: Offset) {
         let is_current = context.image.partition(partition).is_some_and(|state| state.leader_epoch == epoch);
         if is_current && self.table.repairing(partition).is_some_and(|(repair, _)| repair.plan.raise_start(start)) {
             types::mark!("damaged-replica-adopts-start");

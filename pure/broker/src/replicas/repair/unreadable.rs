@@ -25,7 +25,7 @@ use crate::replicas::Replicas;
 use crate::replicas::placement::is_only_replica;
 use crate::replicas::table::Table;
 use log::Log;
-use metadata::{names, upgrade};
+use metadata::names;
 use std::ops::Range;
 use types::{Offset, TopicPartition};
 
@@ -33,7 +33,7 @@ use types::{Offset, TopicPartition};
 const NAMED_MAX: usize = 3;
 
 pub(in crate::replicas) fn can_repair(context: &Context) -> bool {
-    context.image.require(upgrade::REPLICA_REPAIR).is_ok()
+    context.image.is_native()
 }
 
 /// A follower could not copy past the damage, and a coordinator would load a wrong state.

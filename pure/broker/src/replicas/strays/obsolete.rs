@@ -17,8 +17,8 @@ use crate::interface::strays::{LogEnd, ReadEnd, StrayRequest};
 use crate::replicas::deletion::remove_replica_dir;
 use crate::replicas::directories::Directories;
 use log::Disk;
+use metadata::Partition;
 use metadata::balancer::{Mode, Policy};
-use metadata::{Partition, upgrade};
 use types::{Instant, LeaderEpoch, NodeId, Offset, TopicPartition};
 
 /// The time before each pass over the strays.
@@ -176,8 +176,7 @@ fn replaced(context: &Context, partition: TopicPartition) -> Option<&Partition> 
         && state.replicas.iter().all(|node| *node != me && state.isr.contains(node) && !image.is_kafka_broker(*node))
         && image.offline_replicas(state).is_empty();
     let may_delete = || {
-        // The releases of earlier levels promise never to delete a stray.
-        image.require(upgrade::CONDITIONS).is_ok()
+        image.is_native()
             && image.broker(me).is_some_and(|broker| broker.is_alive())
             && !settings.pauses_retention()
             && Policy::of(image, settings).healing == Mode::On

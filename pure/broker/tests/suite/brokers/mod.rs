@@ -53,7 +53,7 @@ pub struct Brokers {
     /// A broker whose wall clock is ahead of the others', and by how much.
     pub skew_ms: Option<(usize, i64)>,
     hides_clocks: bool,
-    /// The broker at this port ignores the tagged fields of ApiVersions, so it lists no APIs of its own, like release 0.4.
+    /// The broker at this port reports the features of release 0.5.
     pub old_release_port: Option<u16>,
     /// A broker that is paused, and until when.
     held: Option<(usize, Instant)>,

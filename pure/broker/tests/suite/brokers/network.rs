@@ -79,8 +79,13 @@ impl Brokers {
             Event::Dial { link, port, .. } => self.open_link(place, link, port),
             Event::Request { link, frame } => {
                 let port = self.network.links.get(&(place, link)).and_then(|it| self.network.ports.get(it)).copied();
-                let is_to_old_release = port.is_some() && port == self.old_release_port;
-                let frame = if self.hides_clocks || is_to_old_release { without_tagged_fields(frame) } else { frame };
+                if let Some(connection) = self.network.links.get(&(place, link)).copied()
+                    && port.is_some_and(|port| Some(port) == self.old_release_port)
+                    && let Some(response) = features_of_old_release(&frame)
+                {
+                    return self.send_on(connection, Delivery::Response(connection, response));
+                }
+                let frame = if self.hides_clocks { without_tagged_fields(frame) } else { frame };
                 self.requests.iter_mut().for_each(|requests| requests.push(frame.slice(4..)));
                 let own = self.dropped_from.filter(|(node, _)| *node == place.0 + 1).map(|(_, key)| key);
                 let is_dropped = own.or(self.dropped).is_some_and(|key| frame[4..6] == key.number().to_be_bytes());
@@ -253,4 +258,17 @@ fn without_tagged_fields(frame: Bytes) -> Bytes {
     let mut request = <wire::ApiVersionsRequest as wire::Call>::decode(&mut reader, version).expect("a request");
     request.unknown_tagged_fields = Default::default();
     wire::encode_request(header.correlation_id, header.client_id.as_ref(), version, &request)
+}
+
+/// The response of release 0.5, if the request is ApiVersions.
+fn features_of_old_release(frame: &Bytes) -> Option<Bytes> {
+    let (key, header) = wire::RequestHeader::read(&mut types::codec::Reader::new(frame.slice(4..))).expect("a header");
+    let format = wire::api_versions_response::SupportedFeatureKey {
+        name: "vltava.version".into(),
+        max_version: 5,
+        ..Default::default()
+    };
+    let response = wire::ApiVersionsResponse { supported_features: vec![format], ..Default::default() };
+    (key == wire::ApiKey::ApiVersions)
+        .then(|| wire::encode_response(header.correlation_id, header.request_api_version, &response).buffer.freeze())
 }

@@ -113,7 +113,6 @@ fn a_demoted_broker_rejoins_the_isrs_that_need_it() {
 fn the_operator_decides_how_long_a_hang_is_tolerated() {
     for (settings, is_demoted) in [
         (&[("vltava.demotion.enable", "false")][..], false),
-        (&[("vltava.version.max", "4")], false),
         (&[("broker.session.timeout.ms", "9000")], false),
         (&[("replica.lag.time.max.ms", "10000")], false),
         (&[("vltava.demotion.timeout.ms", "8000")], false),

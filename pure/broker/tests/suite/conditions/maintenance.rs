@@ -62,7 +62,6 @@ fn maintenance_expires() {
 #[test]
 fn maintenance_is_refused_with_its_reason() {
     let check = |settings, request: AlterMaintenanceRequest| start(settings).exchange(2, 0, &request).error_code;
-    assert_eq!(check(&[("vltava.version.max", "4")], request(3, 7, 1000)), ErrorCode::UNSUPPORTED_VERSION);
     assert_eq!(check(&[], request(9, 7, 1000)), ErrorCode::BROKER_ID_NOT_REGISTERED);
     assert_eq!(check(&[], request(3, 7, -1)), ErrorCode::INVALID_REQUEST);
 }

@@ -133,13 +133,6 @@ pub trait Subject {
         let request = message!(OffsetCommitRequest { group_id: group.into(), topics });
         succeed(self.request(8, &request).map(|response| response.topics[0].partitions[0].error_code));
     }
-
-    fn finalize(&mut self, level: i16) {
-        let feature = metadata::upgrade::FEATURE.into();
-        let update = message!(update_features_request::FeatureUpdateKey { feature, max_version_level: level });
-        let request = message!(UpdateFeaturesRequest { feature_updates: vec![update] });
-        succeed(self.request(2, &request).map(|response| response.error_code));
-    }
 }
 
 pub fn check(error: ErrorCode) -> Result<(), String> {

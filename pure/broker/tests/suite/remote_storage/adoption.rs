@@ -79,7 +79,6 @@ fn every_replica_gets_the_records_under_the_given_id() {
 #[test]
 fn the_id_must_be_unused_and_the_topic_backed_up() {
     check_refused(&mut cluster(1, &[]), &["a"], &[ADOPTS], "needs a bucket");
-    check_refused(&mut start(&[("vltava.version.max", "3")], &[]), &["a"], &[ADOPTS], "vltava.version");
     let brokers = &mut start(&[], &[]);
     for id in ["", "t", "AAAAAAAAAAAAAAAAAAAAAA", "AAAAAAAAAAAAAAAAAAAAAQ"] {
         check_refused(brokers, &["a"], &[(REMOTE_TOPIC_ID, id)], "must be a random topic id");

@@ -310,8 +310,8 @@ fn the_winner_of_a_comparison_after_a_power_loss_waits_for_the_bucket() {
 
 #[test]
 fn a_leader_that_lost_power_waits_for_the_bucket_across_another_restart() {
-    // From level 4, the election would wait for the other replica.
-    let mut brokers = cluster(3, &[URL, FREQUENT_UPLOADS[0], ("vltava.version.max", "3")]);
+    // A clean election would wait for the other replica.
+    let mut brokers = cluster(3, &[URL, FREQUENT_UPLOADS[0], ("unclean.leader.election.enable", "true")]);
     create_topic(&mut brokers, "t", &[&[1, 2]], &[("min.insync.replicas", "1")]);
     brokers.offload(3).kill(2);
     brokers.offload(0).offload(3).kill(1);

@@ -38,7 +38,7 @@ pub fn restore_at(brokers: &mut Brokers, point: Option<types::Timestamp>) -> &mu
     brokers.kill(1);
     let ((restore, reports), disk) = (plan_at(brokers, point), MemoryDisk::new(99).named(ROOTS[0]));
     restore
-        .apply((&DynDisk::new(&disk), NodeId(1)), &reports, Mode::Replace, brokers.now, &mut Rng::new(brokers.now.at.0))
+        .apply(&DynDisk::new(&disk), NodeId(1), &reports, Mode::Replace, brokers.now, &mut Rng::new(brokers.now.at.0))
         .unwrap();
     brokers.disks[0] = vec![disk];
     brokers
@@ -68,7 +68,7 @@ pub fn restore_disk(brokers: &mut Brokers, selection: Selection, mode: Mode) {
     brokers.kill(1);
     let ((restore, reports), disk) = (plan(brokers, selection), MemoryDisk::new(99).named(ROOTS[0]));
     restore
-        .apply((&DynDisk::new(&disk), NodeId(1)), &reports, mode, brokers.now, &mut Rng::new(brokers.now.at.0))
+        .apply(&DynDisk::new(&disk), NodeId(1), &reports, mode, brokers.now, &mut Rng::new(brokers.now.at.0))
         .expect("the disk is empty");
     brokers.disks[0] = vec![disk];
 }
@@ -225,7 +225,7 @@ fn a_used_directory_and_a_partial_replacement_are_refused() {
     let only = |topic: &str| Selection { topics: [topic.to_owned()].into(), ..Selection::default() };
     let (restore, reports) = plan(brokers.offload(1), only("t"));
     let apply =
-        |disk, mode| restore.apply((&DynDisk::new(disk), NodeId(1)), &reports, mode, brokers.now, &mut Rng::new(1));
+        |disk, mode| restore.apply(&DynDisk::new(disk), NodeId(1), &reports, mode, brokers.now, &mut Rng::new(1));
     let empty = MemoryDisk::new(1);
     assert!(apply(&empty, Mode::Replace).is_err_and(|error| error.contains("cannot replace its source")));
     assert!(empty.files().is_empty());

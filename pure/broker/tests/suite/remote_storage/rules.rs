@@ -125,28 +125,6 @@ fn tiering_needs_a_bucket() {
 }
 
 #[test]
-fn nothing_is_uploaded_or_tiered_before_finalizing() {
-    let mut brokers = Brokers::start_with(1, 1, 2, &[URL], &[(1, "vltava.version.max", "2")]);
-    create_topic(&mut brokers, "t", &[&[1]], &[SMALL_SEGMENTS]);
-    brokers.own.clear();
-    brokers.reboot();
-    assert_eq!(brokers.offload(7).bucket.keys(""), [""; 0]);
-    assert!(brokers.warning("remote_storage_off").contains("until the upgrade is finalized"));
-    for (kind, resource, config) in [(Topic, "t", TIERED), (Broker, "", ("vltava.remote.cache.bytes", "1"))] {
-        let error = brokers.try_alter(kind, resource, &[config]).unwrap_err();
-        assert!(error.contains("remote storage") && error.contains("finalize"), "{error}");
-    }
-
-    let update =
-        message!(update_features_request::FeatureUpdateKey { feature: "vltava.version".into(), max_version_level: 3 });
-    let finalize = message!(UpdateFeaturesRequest { feature_updates: vec![update] });
-    assert_eq!(brokers.exchange(1, 2, &finalize).error_code, ErrorCode::NONE);
-    assert_eq!(brokers.offload(0).objects(".index").len(), 3);
-    brokers.try_alter(Topic, "t", &[TIERED, KEEPS_ACTIVE]).unwrap();
-    assert_eq!((brokers.offload(0).offset(EARLIEST_LOCAL), brokers.health_issues(1)), (6, Vec::new()));
-}
-
-#[test]
 fn own_tiered_topics_need_the_bucket_and_block_a_rollback_until_they_are_recalled() {
     let mut brokers = start(&[], &[TIERED, KEEPS_ACTIVE]);
     brokers.offload(7).stop(1);

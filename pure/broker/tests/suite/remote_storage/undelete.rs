@@ -89,25 +89,6 @@ fn objects_go_when_the_grace_period_ends_or_with_a_purge() {
 }
 
 #[test]
-fn an_upgraded_cluster_has_no_grace_period_until_it_is_set() {
-    let mut brokers = start(&[FREQUENT_UPLOADS[0], ("vltava.version.max", "3")], &[]);
-    brokers.offload(8).own = vec![(1, "vltava.version.max".to_owned(), "4".to_owned())];
-    brokers.reboot();
-    let update = wire::update_features_request::FeatureUpdateKey {
-        feature: "vltava.version".into(),
-        max_version_level: 4,
-        ..Default::default()
-    };
-    let request = wire::UpdateFeaturesRequest { feature_updates: vec![update], ..Default::default() };
-    assert!(brokers.exchange(1, 2, &request).error_code.is_ok());
-    brokers.reboot();
-    delete_records(&mut brokers, "t", 2);
-    brokers.offload(0).try_alter(Broker, "", &[(GRACE, "3600000")]).unwrap();
-    delete_records(&mut brokers, "t", 4);
-    assert_eq!(brokers.offload(0).objects(".log").len(), 3);
-}
-
-#[test]
 fn delete_records_uploads_its_records_first() {
     let mut brokers = start(&[], &[]);
     brokers.offload(0).offload(0).write(1);

@@ -150,12 +150,10 @@ fn small_uploads_are_merged() {
 }
 
 #[test]
-fn a_small_upload_has_an_index_object_only_before_level_5() {
-    for (level, indexes) in [("4", 1), ("5", 0)] {
-        let mut brokers = start(&[FREQUENT_UPLOADS[0], ("vltava.version.max", level)], &[]);
-        assert_eq!(produce(&mut brokers, 1, "t", 0, "value"), ErrorCode::NONE);
-        assert_eq!((brokers.offload(0).objects(".log").len(), brokers.objects(".index").len()), (1, indexes));
-    }
+fn a_small_upload_has_no_index_object() {
+    let mut brokers = start(&[FREQUENT_UPLOADS[0]], &[]);
+    assert_eq!(produce(&mut brokers, 1, "t", 0, "value"), ErrorCode::NONE);
+    assert_eq!((brokers.offload(0).objects(".log").len(), brokers.objects(".index").len()), (1, 0));
 }
 
 #[test]

@@ -23,8 +23,11 @@ fn start(settings: &[(&str, &str)]) -> Cluster {
 #[test]
 fn an_unclean_election_takes_the_best_added_replica() {
     for is_automatic in ["false", "true"] {
-        // From level 5, broker 1 would stay eligible.
-        let mut cluster = start(&[("unclean.leader.election.enable", is_automatic), ("vltava.version.max", "4")]);
+        // Otherwise broker 1 would stay eligible.
+        let mut cluster = start(&[
+            ("unclean.leader.election.enable", is_automatic),
+            ("vltava.initial.features", "eligible.leader.replicas.version=0"),
+        ]);
         cluster.kill(1);
         cluster.kill(3);
         cluster.start_all(&[2, 1]);

@@ -25,7 +25,7 @@ pub fn cases() -> Vec<Case> {
             (f.exchange(1, 12, &message!(MetadataRequest { topics: None })).brokers[0].rack.as_deref() == Some("west"))
                 .into()
         }),
-        case("vltava.version.max=2", 2..=2, |f| {
+        case("vltava.version.max=6", 6..=6, |f| {
             let request =
                 message!(ApiVersionsRequest { client_software_name: "a".into(), client_software_version: "1".into() });
             let features = f.exchange(1, 4, &request).finalized_features;

@@ -5,7 +5,7 @@ use crate::brokers::Brokers;
 use crate::share_groups::Client;
 use broker::ShareCounters;
 use metadata::config::ResourceKind::{Broker, Group, Topic};
-use metadata::upgrade::{FEATURE, LEVEL_MAX};
+use metadata::upgrade::{FEATURE, FORMAT_MAX};
 use types::ErrorCode;
 
 const LETTERS: &str = "__dlq.t";
@@ -72,7 +72,7 @@ fn every_broker_describes_the_defaults_that_a_group_has() {
     let authorizer = ("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer");
     let settings = [ONE_PARTITION, authorizer, ("super.users", "User:ANONYMOUS")];
     for (level, expected) in [("6", "latest"), ("7", "earliest")] {
-        let mut brokers = Brokers::start_with(3, 1, 2, &settings, &[1, 2, 3].map(|id| (id, LEVEL_MAX, level)));
+        let mut brokers = Brokers::start_with(3, 1, 2, &settings, &[1, 2, 3].map(|id| (id, FORMAT_MAX, level)));
         new_queue(&mut brokers, &[1]);
         brokers.own.clear();
         for node in 1..=3 {

@@ -167,14 +167,12 @@ pub const TABLE: &[Definition] = &[
     string("vltava.metadata.home", NULL)
         .valid(Valid::OneOf(&["zookeeper", "quorum", "quorum-only"]))
         .cluster_wide()
-        .since(2)
         .doc(
             "Metadata store of a cluster that started in ZooKeeper. Change it online with `vltava cluster \
              move-metadata`; it cannot be set for a single broker, or while a node runs Kafka.",
         ),
-    short(crate::upgrade::LEVEL_MAX, NULL).valid(Valid::Between(1, crate::upgrade::LATEST as i64)).doc(
-        "The highest `vltava.version` that this node supports. A new cluster starts at this level, so that \
-         older releases can join it, and no higher level can be finalized. Unset: the highest level of this \
-         release.",
+    short(crate::upgrade::FORMAT_MAX, NULL).valid(Valid::Between(crate::upgrade::PREVIOUS as i64, crate::upgrade::LATEST as i64)).doc(
+        "The highest `vltava.version` that this node supports. Set it to 6 for a new cluster that must be able to return to \
+         the previous release. Unset: the format of this release.",
     ),
 ];

@@ -8,12 +8,12 @@ pub const TABLE: &[Definition] = &[
     like("group.consumer.assignor.offload.enable"),
     like("group.consumer.heartbeat.interval.ms"),
     like("group.consumer.session.timeout.ms"),
-    boolean("errors.deadletterqueue.copy.record.enable", "false").since(3).doc(
+    boolean("errors.deadletterqueue.copy.record.enable", "false").since_kafka_4_4().doc(
         "Copies the key, value and headers of a record into its dead letter, so that it can be sent back after \
          the original is gone. Aborted records are not copied. True by default for a default dead-letter topic.",
     ),
     string("errors.deadletterqueue.topic.name", "")
-        .since(3)
+        .since_kafka_4_4()
         .doc("Topic that receives a share group's rejected and exhausted records. If unset, each source topic has its own, __dlq.TOPIC. Set it to the empty string for none."),
     like("group.share.assignment.interval.ms"),
     like("group.share.assignor.offload.enable"),
@@ -32,28 +32,25 @@ pub const TABLE: &[Definition] = &[
     like("group.share.record.lock.duration.ms").at_least(1000),
     boolean("share.renew.acknowledge.enable", "true").doc("Allows consumers to renew the locks of their records."),
     like("group.share.session.timeout.ms"),
-    like("group.streams.acceptable.recovery.lag").since(3),
+    like("group.streams.acceptable.recovery.lag").since_kafka_4_4(),
     like("group.streams.assignment.interval.ms"),
-    string("streams.assignor.name", NULL).since(3).inactive(STREAMS_ASSIGNOR),
+    string("streams.assignor.name", NULL).since_kafka_4_4().inactive(STREAMS_ASSIGNOR),
     like("group.streams.assignor.offload.enable"),
     like("group.streams.heartbeat.interval.ms"),
     like("group.streams.initial.rebalance.delay.ms"),
     like("group.streams.num.standby.replicas"),
-    like("group.streams.num.warmup.replicas").since(3),
-    like("group.streams.rack.aware.assignment.tags").since(3),
+    like("group.streams.num.warmup.replicas").since_kafka_4_4(),
+    like("group.streams.rack.aware.assignment.tags").since_kafka_4_4(),
     like("group.streams.session.timeout.ms"),
-    like("group.streams.task.offset.interval.ms").since(3),
+    like("group.streams.task.offset.interval.ms").since_kafka_4_4(),
     int("vltava.share.delivery.delay.ms", "0")
         .between(0, 86_400_000)
-        .since(6)
         .doc("Time from the write of a record until its first delivery, at most one day. 0 disables it."),
     int("vltava.share.retry.backoff.max.ms", "60000")
         .at_least(0)
-        .since(3)
         .doc("Maximum delay before a record is delivered again."),
     int("vltava.share.retry.backoff.ms", "1000")
         .at_least(0)
-        .since(3)
         .doc("Delay before the second delivery of a record, which doubles with each further one. 0 disables it."),
 ];
 

@@ -8,11 +8,11 @@ use super::{
 pub const TABLE: &[Definition] = &[
     boolean("errors.deadletterqueue.auto.create.topics.enable", "false")
         .cluster_wide()
-        .since(3)
+        .since_kafka_4_4()
         .doc("Creates the dead-letter topic of a share group if it does not exist."),
     string("errors.deadletterqueue.topic.name.prefix", "dlq.")
         .cluster_wide()
-        .since(3)
+        .since_kafka_4_4()
         .doc("Prefix that the names of dead-letter topics must have. Empty allows any name."),
     int("group.consumer.assignment.interval.ms", "1000")
         .at_least(0)
@@ -20,7 +20,7 @@ pub const TABLE: &[Definition] = &[
         .doc("Minimum time between two target assignments of a consumer group."),
     boolean("group.consumer.assignor.offload.enable", "true")
         .cluster_wide()
-        .since(3)
+        .since_kafka_4_4()
         .inactive(ASSIGNOR_THREADS)
         .internal(),
     list("group.consumer.assignors", "uniform,range")
@@ -80,7 +80,7 @@ pub const TABLE: &[Definition] = &[
         .doc("Minimum time between two target assignments of a share group."),
     boolean("group.share.assignor.offload.enable", "true")
         .cluster_wide()
-        .since(3)
+        .since_kafka_4_4()
         .inactive(ASSIGNOR_THREADS)
         .internal(),
     list("group.share.assignors", "simple").needs_element().inactive(SHARE_ASSIGNOR),
@@ -157,7 +157,7 @@ pub const TABLE: &[Definition] = &[
         .doc("Minimum time between two target assignments of a streams group."),
     boolean("group.streams.assignor.offload.enable", "true")
         .cluster_wide()
-        .since(3)
+        .since_kafka_4_4()
         .inactive(ASSIGNOR_THREADS)
         .internal(),
     list("group.streams.assignors", "sticky").needs_element().inactive(STREAMS_ASSIGNOR),

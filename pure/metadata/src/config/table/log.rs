@@ -76,18 +76,18 @@ pub const TABLE: &[Definition] = &[
          directories together stay below the kernel's threshold, usually 10 % of the memory. Outside Linux, 0 \
          means no limit.",
     ),
-    long("vltava.log.free.bytes.min", "0").at_least(0).cluster_wide().since(2).doc(
+    long("vltava.log.free.bytes.min", "0").at_least(0).cluster_wide().doc(
         "A log directory with less free space than this gives up its leaderships, and rejects produce requests for \
          those that no other replica takes, so that reads and deletions keep working. 0 disables the check.",
     ),
-    boolean("vltava.log.retention.paused", "false").cluster_wide().since(4).doc(
+    boolean("vltava.log.retention.paused", "false").cluster_wide().doc(
         "Pauses retention, compaction and the expiry of group offsets, and keeps removed records in the bucket. \
          `vltava restore` sets it. A dynamic false does not override a static true.",
     ),
-    long("vltava.log.scrub.bytes.per.second", "8388608").at_least(0).cluster_wide().since(4).doc(
+    long("vltava.log.scrub.bytes.per.second", "8388608").at_least(0).cluster_wide().doc(
         "The rate at which a broker reads its logs in the background to find damage. 0 disables background scrubbing.",
     ),
-    long("vltava.log.scrub.interval.ms", "604800000").at_least(1).cluster_wide().since(4).doc(
+    long("vltava.log.scrub.interval.ms", "604800000").at_least(1).cluster_wide().doc(
         "The time between the starts of two background scrubs of a broker. The first begins ten minutes after the \
          broker's start, or after this time if it is shorter.",
     ),

@@ -127,7 +127,7 @@ pub const TABLE: &[Definition] = &[
     ),
     string(crate::mirror::SOURCES_DIR, "/etc/vltava/sources")
         .doc("Directory with a client properties file, NAME.properties, for each source of a mirror link."),
-    list(crate::racks::NETWORKS, "").valid(Valid::Networks).cluster_wide().since(5).doc(
+    list(crate::racks::NETWORKS, "").valid(Valid::Networks).cluster_wide().doc(
         "The racks of client addresses as CIDR:RACK pairs, for counting the traffic between racks. The first match \
          applies. Produce and ShareFetch requests carry no rack, even with client.rack, so without a match their \
          traffic counts as unknown.",
@@ -163,7 +163,7 @@ pub const TABLE: &[Definition] = &[
          `SCRAM-SHA-512=[name=alice,password=secret]`. Set it on every controller. It does not change an \
          existing cluster.",
     ),
-    boolean(crate::deletion_protection::BROKER_SETTING, "true").cluster_wide().since(6).doc(
+    boolean(crate::deletion_protection::BROKER_SETTING, "true").cluster_wide().doc(
         "Refuses to delete `__consumer_offsets`, `__transaction_state`, `__share_group_state` and the schema registry's \
          topic, to add partitions to them, or to put them under retention. It cannot be set dynamically while a node runs Kafka.",
     ),

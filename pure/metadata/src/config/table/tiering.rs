@@ -55,9 +55,9 @@ pub const TABLE: &[Definition] = &[
             "Disk space of the broker for downloaded records. They are unnamed files in the log directories, which df \
              counts and du does not. Each core may use one chunk of 4 MiB beyond this.",
         ),
-    long("vltava.remote.deletion.grace.ms", "-1").at_least(-1).cluster_wide().since(4).doc(
+    long("vltava.remote.deletion.grace.ms", "-1").at_least(-1).cluster_wide().doc(
         "How long objects stay after their records or their topic were deleted, so that `vltava bucket undelete` can bring them \
-         back. -1 is 24 hours, or 0 in a cluster that has used its bucket below vltava.version 4.",
+         back. -1 is 24 hours, or 0 in a cluster that first used its bucket with release 0.3.",
     ),
     boolean("vltava.remote.read.only", "false").cluster_wide().doc(
         "Reads remote storage, but uploads and deletes nothing. A cluster that starts at new addresses sets it, because \

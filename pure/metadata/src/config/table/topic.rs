@@ -29,7 +29,7 @@ pub const TABLE: &[Definition] = &[
         .broker_default("log.cleaner.delete.retention.ms")
         .doc("Time that tombstones are retained after their first compaction."),
     boolean("errors.deadletterqueue.group.enable", "false")
-        .since(3)
+        .since_kafka_4_4()
         .doc("Allows share groups to write dead letters to this topic."),
     long("file.delete.delay.ms", "60000")
         .at_least(0)
@@ -60,7 +60,7 @@ pub const TABLE: &[Definition] = &[
         .at_least(1)
         .broker_default("log.cleaner.max.compaction.lag.ms")
         .doc("Maximum time before a record becomes eligible for compaction, regardless of the dirty ratio."),
-    int("max.decompressed.message.bytes", "2147483639").between(1, 2_147_483_639).broker_default("max.decompressed.message.bytes").since(3).doc("Largest record that is accepted in a compressed batch, in bytes after decompression. Stored records are not \
+    int("max.decompressed.message.bytes", "2147483639").between(1, 2_147_483_639).broker_default("max.decompressed.message.bytes").since_kafka_4_4().doc("Largest record that is accepted in a compressed batch, in bytes after decompression. Stored records are not \
          affected."),
     int("max.message.bytes", "1048588").at_least(0).doc("Largest batch that is accepted, in bytes after compression."),
     long("message.timestamp.after.max.ms", "3600000")
@@ -89,8 +89,8 @@ pub const TABLE: &[Definition] = &[
     boolean("preallocate", "false").broker_default("log.preallocate").doc(
         "Preallocates the disk space of each new segment.",
     ),
-    long("remote.copy.lag.bytes", "-1").at_least(-1).broker_default("log.remote.copy.lag.bytes").since(3).inactive(COPY_LAG),
-    long("remote.copy.lag.ms", "0").at_least(-1).broker_default("log.remote.copy.lag.ms").since(3).inactive(COPY_LAG),
+    long("remote.copy.lag.bytes", "-1").at_least(-1).broker_default("log.remote.copy.lag.bytes").since_kafka_4_4().inactive(COPY_LAG),
+    long("remote.copy.lag.ms", "0").at_least(-1).broker_default("log.remote.copy.lag.ms").since_kafka_4_4().inactive(COPY_LAG),
     boolean("remote.log.copy.disable", "false").doc(
         "Stops the uploads of a tiered topic. Its remote records stay readable. Its local retention must then \
          equal its total retention.",
@@ -120,15 +120,12 @@ pub const TABLE: &[Definition] = &[
         .doc("Allows an out-of-sync replica to become leader as a last resort, which can lose committed records."),
     // Internal, so that a topic is described as Kafka describes it.
     boolean(crate::balancer::TOPIC_SETTING, "true")
-        .since(4)
         .doc("Allows balancing to move the topic's replicas. While balancing is on, a manual assignment sets it to false.")
         .internal(),
     boolean(crate::deletion_protection::TOPIC_SETTING, "false")
-        .since(6)
         .doc("Refuses the deletion of the topic. An AlterConfigs request that omits it does not turn it off.")
         .internal(),
     string(crate::racks::LEADER_RACK, "")
-        .since(5)
         .doc(
             "The broker.rack whose replicas are the preferred leaders. Others lead while those are out of sync, \
              degraded or in maintenance. Leadership returns at the next preferred leader election. New partitions get \
@@ -146,29 +143,23 @@ pub const TABLE: &[Definition] = &[
         )
         .internal(),
     boolean(schema_validation::KEY, "false")
-        .since(4)
         .doc("Rejects a record unless its key is null or has the id of a schema of its subject.")
         .internal(),
     string(schema_validation::KEY_STRATEGY, schema_validation::TOPIC_NAME)
         .valid(Valid::OneOf(schema_validation::STRATEGIES))
-        .since(4)
         .doc("The subject of validated keys: TopicNameStrategy, RecordNameStrategy or TopicRecordNameStrategy, in the same package.")
         .internal(),
     boolean(schema_validation::KEY_PAYLOAD, "false")
-        .since(4)
         .doc("As confluent.key.schema.validation, and the key must also decode with its schema.")
         .internal(),
     boolean(schema_validation::VALUE, "false")
-        .since(4)
         .doc("Rejects a record unless its value is null or has the id of a schema of its subject.")
         .internal(),
     string(schema_validation::VALUE_STRATEGY, schema_validation::TOPIC_NAME)
         .valid(Valid::OneOf(schema_validation::STRATEGIES))
-        .since(4)
         .doc("The subject of validated values: TopicNameStrategy, RecordNameStrategy or TopicRecordNameStrategy, in the same package.")
         .internal(),
     boolean(schema_validation::VALUE_PAYLOAD, "false")
-        .since(4)
         .doc("As confluent.value.schema.validation, and the value must also decode with its schema.")
         .internal(),
 ];

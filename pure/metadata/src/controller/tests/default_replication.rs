@@ -236,7 +236,7 @@ fn a_topics_own_minimum_wins_until_it_is_deleted() {
 
 #[test]
 fn older_topics_keep_their_behavior_and_single_replicas_are_named() {
-    let mut scenario = with(3, &[(upgrade::LEVEL_MAX, "6")]);
+    let mut scenario = with(3, &[(upgrade::FORMAT_MAX, "6")]);
     for (name, factor) in [("single", -1), ("accepted", 1), ("triple", 3)] {
         create(&mut scenario, name, 1, factor);
     }

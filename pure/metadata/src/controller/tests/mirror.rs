@@ -154,15 +154,6 @@ fn only_the_link_recreates_a_deleted_mirror() {
 }
 
 #[test]
-fn a_link_has_no_topic_setting_that_the_previous_release_lacks() {
-    let configs = [(crate::deletion_protection::TOPIC_SETTING.into(), "true".into())].into();
-    let protecting = Spec { configs, ..spec() };
-    let mut held = Cluster::new(&[broker(1, None)], &[(crate::upgrade::LEVEL_MAX, "5")]);
-    assert_eq!(held.mirror(None, Action::Create(protecting.clone())), ErrorCode::UNSUPPORTED_VERSION.to_string());
-    Cluster::linked(1, protecting);
-}
-
-#[test]
 fn a_failback_does_not_replace_a_protected_topic() {
     let mut cluster = Cluster::linked(1, Spec { is_reverse: true, ..spec() });
     cluster.create(vec![topic("a", 1, 1)]);

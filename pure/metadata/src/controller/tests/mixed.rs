@@ -6,7 +6,8 @@ use crate::generated::register_controller_record::{ControllerEndpoint, Controlle
 use crate::generated::{BeginTransactionRecord, ConfigRecord, RegisterControllerRecord};
 use crate::image::LOST;
 use crate::snapshot::{broker_record, feature_record};
-use crate::upgrade::{self, KAFKA_CONTROLLER_MARKER, LATEST};
+use crate::upgrade::{self, LATEST, PREVIOUS};
+use crate::{KAFKA_CONTROLLER_MARKER, capability};
 use types::TopicPartition;
 
 type Features = &'static [(&'static str, i16, i16)];
@@ -14,7 +15,6 @@ type Features = &'static [(&'static str, i16, i16)];
 const KAFKA_3_9: Features = &[("metadata.version", 1, 21), ("kraft.version", 0, 1)];
 const KAFKA_4_3: Features = &[("metadata.version", 7, 30), ("group.version", 0, 1)];
 const KAFKA_4_4: Features = &[("metadata.version", 7, 33), ("group.version", 0, 1)];
-const BUILD_9A06232: Features = &[("metadata.version", 7, 30), ("group.version", 0, 0), ("transaction.version", 0, 2)];
 const VLTAVA: Features = SUPPORTED_FEATURES;
 const VLTAVA_UNDER_KAFKA: Features =
     &[("metadata.version", 7, 33), (upgrade::FEATURE, 0, LATEST), KAFKA_CONTROLLER_MARKER];
@@ -107,8 +107,6 @@ fn kafka_nodes_are_known_by_their_registrations() {
     // Node 103 has left the quorum.
     check(&[VLTAVA], &[VLTAVA, VLTAVA, KAFKA_3_9], &[]);
     check(&[VLTAVA], &[], &[]);
-    // An offline migration left Kafka's controller registrations behind.
-    check(&[BUILD_9A06232, VLTAVA], &[KAFKA_3_9, KAFKA_3_9], &[]);
 
     // A combined node that is rolled back registers as a controller first.
     for fenced in [false, true] {
@@ -148,52 +146,61 @@ fn controllers_are_unregistered_from_metadata_version_4_4() {
 }
 
 #[test]
-fn kafkas_features_are_usable_while_no_level_is_stored() {
-    let level = |brokers: &[Features], controllers: &[Features]| image(30, brokers, controllers).finalized_level();
-    assert_eq!(level(&[KAFKA_4_3], &[VLTAVA]), 3);
-    assert_eq!(level(&[KAFKA_4_3, VLTAVA], &[KAFKA_4_3]), 3);
-    assert_eq!(level(&[VLTAVA_UNDER_KAFKA, VLTAVA], &[KAFKA_4_3]), 3);
-    // The brokers of a 9a06232 cluster were upgraded before its controllers.
-    assert_eq!(level(&[VLTAVA, VLTAVA], &[KAFKA_4_3]), 2);
-    // A registration of this build is no sign of an upgrade from the first release.
-    assert_eq!(level(&[VLTAVA], &[VLTAVA]), 1);
-
+fn a_cluster_stays_beside_kafka_while_its_nodes_come_and_go() {
     for brokers in [[KAFKA_4_3, VLTAVA], [VLTAVA_UNDER_KAFKA, VLTAVA]] {
-        let mut cluster = Cluster::continuing(image(30, &brokers, &[]));
-        assert_eq!(cluster.replace(running(1, VLTAVA)), None);
-        // The cluster may also have nodes of f2c0cdb, so later levels need a finalized upgrade.
-        assert_eq!(upgrade::stored_level(&cluster.committed), Some(3));
-        assert_eq!(cluster.replace(running(1, KAFKA_4_3)), None, "rollback to Kafka");
+        let mut cluster = Cluster::continuing(image(30, &brokers, &[KAFKA_4_3]));
+        for (id, release) in [(1, VLTAVA), (2, VLTAVA), (1, KAFKA_4_3), (2, VLTAVA)] {
+            assert_eq!(cluster.replace(running(id, release)), None);
+            cluster.decide(Command::EndMigration);
+            assert_eq!(upgrade::stored_format(&cluster.committed), None);
+            assert_eq!(cluster.committed.feature("group.version"), None, "Kafka's feature levels stay");
+        }
+        let image = &cluster.committed;
+        assert!(image.require(capability::SCRAM_USERS).is_ok() && image.require(capability::MAINTENANCE).is_err());
     }
 }
 
 #[test]
-fn a_live_migration_is_finalized_when_its_last_kafka_node_has_gone() {
-    let level = |cluster: &mut Cluster| {
+fn a_cluster_becomes_native_when_its_last_kafka_node_has_gone() {
+    let format = |cluster: &mut Cluster| {
         cluster.decide(Command::EndMigration);
-        cluster.committed.finalized_level()
+        cluster.committed.is_native().then(|| cluster.committed.format())
     };
-    let unfenced = |id, features| Broker { fenced: false, ..running(id, features) };
     for first in [KAFKA_4_3, VLTAVA_UNDER_KAFKA] {
         let mut cluster = Cluster::continuing(image(30, &[first, VLTAVA], &[KAFKA_4_3]));
-        assert_eq!(level(&mut cluster), 3);
-        assert_eq!((cluster.replace(unfenced(1, VLTAVA)), level(&mut cluster)), (None, 3), "a voter runs Kafka");
+        assert_eq!(format(&mut cluster), None);
+        assert_eq!((cluster.replace(running(1, VLTAVA)), format(&mut cluster)), (None, None), "a voter runs Kafka");
+        cluster.decide(Command::FenceBroker { broker: NodeId(2), epoch: 12 });
         cluster.decide(Command::RegisterController(Box::new(controller(101, VLTAVA))));
-        assert_eq!(level(&mut cluster), LATEST);
-        assert!(!cluster.committed.is_migrating());
+        assert_eq!(format(&mut cluster), Some(LATEST), "a broker that is down does not delay it");
+        let healing = crate::balancer::Policy::of(&cluster.committed, &Settings::default()).healing;
+        assert_eq!(healing, crate::balancer::Mode::Advise);
         assert_eq!(cluster.replace(running(1, KAFKA_4_3)), None, "rollback to Kafka");
     }
     let mut under_kafka = Cluster::continuing(image(30, &[VLTAVA_UNDER_KAFKA; 2], &[VLTAVA]));
-    assert_eq!(level(&mut under_kafka), LATEST);
-    let earlier: Features = &[("metadata.version", 7, 33), (upgrade::FEATURE, 0, LATEST - 1), KAFKA_CONTROLLER_MARKER];
-    let mut upgrading = Cluster::continuing(image(30, &[earlier, VLTAVA], &[VLTAVA]));
-    assert_eq!(
-        (upgrading.replace(unfenced(1, VLTAVA)), level(&mut upgrading)),
-        (None, 3),
-        "an earlier release migrated"
-    );
-    let mut upgraded = Cluster::continuing(after(&image(30, &[VLTAVA], &[VLTAVA]), &[upgrade::level_record(3)]));
-    assert_eq!(level(&mut upgraded), 3, "it may roll back to an earlier release");
+    assert_eq!(format(&mut under_kafka), Some(LATEST));
+
+    // The previous release began the migration, and stored format 3.
+    let earlier: Features = &[("metadata.version", 7, 33), (upgrade::FEATURE, 0, PREVIOUS), KAFKA_CONTROLLER_MARKER];
+    let begun = after(&image(30, &[KAFKA_4_3, earlier], &[VLTAVA]), &[upgrade::format_record(3)]);
+    let mut cluster = Cluster::continuing(begun);
+    assert_eq!((cluster.replace(running(2, VLTAVA)), format(&mut cluster)), (None, None));
+    assert_eq!((cluster.replace(running(1, VLTAVA)), format(&mut cluster)), (None, Some(LATEST)));
+}
+
+#[test]
+fn voters_that_cannot_register_may_run_kafka_until_the_operator_finalizes() {
+    let mut cluster = Cluster::continuing(image(14, &[VLTAVA_UNDER_KAFKA; 2], &[]));
+    cluster.create(vec![topic("t", 1, 1)]);
+    let protect = |cluster: &mut Cluster| {
+        cluster.decide(Command::EndMigration);
+        cluster.alter(Resource::topic("t"), set(crate::deletion_protection::TOPIC_SETTING, "true"))
+    };
+    assert!(protect(&mut cluster).starts_with("INVALID_CONFIG"));
+    let updates =
+        vec![FeatureUpdate { name: upgrade::FEATURE.into(), level: LATEST, upgrade_type: UpgradeType::Upgrade }];
+    assert_eq!(cluster.error(Command::UpdateFeatures { updates, validate_only: false }), None);
+    assert_eq!(protect(&mut cluster), "ok");
 }
 
 #[test]
@@ -219,8 +226,8 @@ fn records_follow_the_metadata_version() {
         let image = &cluster.committed;
         check_versions(image, &image.snapshot());
         assert_eq!(image.broker(NodeId(1)).expect("registered").cordoned_directories.is_empty(), level < 30);
-        assert_eq!(image.require(upgrade::SCRAM_USERS).is_ok(), level >= 11);
-        assert_eq!(image.require(upgrade::DELEGATION_TOKENS).is_ok(), level >= 14);
+        assert_eq!(image.require(capability::SCRAM_USERS).is_ok(), level >= 11);
+        assert_eq!(image.require(capability::DELEGATION_TOKENS).is_ok(), level >= 14);
     }
 }
 
@@ -232,15 +239,12 @@ fn an_isr_shrink_starts_a_leader_epoch_before_metadata_version_3_6() {
 }
 
 #[test]
-fn reserved_directory_ids_have_kafkas_meaning_from_level_3() {
-    for (release, directory, is_lost) in
-        [(KAFKA_4_3, UNASSIGNED, false), (KAFKA_4_3, LOST, true), (BUILD_9A06232, UNASSIGNED, true)]
-    {
-        let mut cluster = Cluster::continuing(image(30, &[release, VLTAVA], &[]));
+fn reserved_directory_ids_have_kafkas_meaning() {
+    for (directory, is_lost) in [(UNASSIGNED, false), (LOST, true)] {
+        let mut cluster = Cluster::continuing(image(30, &[KAFKA_4_3, VLTAVA], &[]));
         cluster.create(vec![assigned("t", &[(0, &[1, 2])])]);
         assert_eq!(cluster.assign(1, directory), None);
         assert_eq!(cluster.layout("t"), if is_lost { "2@1 [1,2] isr [2]" } else { "1@0 [1,2] isr [1,2]" });
-        assert_eq!(cluster.committed.lost_directory() == directory, is_lost);
         assert_eq!(cluster.committed.is_unassigned(directory), !is_lost);
     }
 }

@@ -1,15 +1,16 @@
-//! The finalized level of clusters with different histories, and the replication factor of internal topics.
+//! The format of clusters with different histories, and the replication factor of internal topics.
 
 use super::*;
-use crate::generated::ClientQuotaRecord;
 use crate::snapshot::{broker_record, config_record, feature_record};
-use crate::upgrade::{self, LATEST};
+use crate::upgrade::{self, LATEST, PREVIOUS};
 
 type Features = &'static [(&'static str, i16, i16)];
 
 /// What these releases register, without the features that all have in common.
 const BUILD_6BB0077: Features = &[("metadata.version", 7, 30), ("group.version", 0, 0), ("transaction.version", 0, 0)];
 const BUILD_9A06232: Features = &[("metadata.version", 7, 30), ("group.version", 0, 0), ("transaction.version", 0, 2)];
+const BUILD_96C3B75C: Features = &[("metadata.version", 7, 33), (upgrade::FEATURE, 0, 5)];
+const BUILD_29EEB388: Features = &[("metadata.version", 7, 33), (upgrade::FEATURE, 0, PREVIOUS)];
 const KAFKA: Features = &[("metadata.version", 7, 30), ("group.version", 0, 1), ("transaction.version", 0, 2)];
 
 fn running(id: i32, features: Features) -> Broker {
@@ -59,70 +60,77 @@ impl Cluster {
 }
 
 #[test]
-fn the_cluster_of_an_early_release_keeps_its_level_until_it_is_finalized() {
-    for (release, level) in [(BUILD_6BB0077, 1), (BUILD_9A06232, 2)] {
-        let mut cluster = Cluster::left_by(release, &[]);
+fn older_data_is_migrated_once_and_then_finalized_as_usual() {
+    for (release, stored) in [
+        (BUILD_6BB0077, None),
+        (BUILD_9A06232, None),
+        (BUILD_96C3B75C, None),
+        (BUILD_96C3B75C, Some(2)),
+        (BUILD_96C3B75C, Some(3)),
+        (BUILD_96C3B75C, Some(5)),
+    ] {
+        let mut cluster = Cluster::left_by(release, stored.map(upgrade::format_record).as_slice());
+        cluster.decide(Command::EndMigration);
+        assert_eq!(cluster.decided, 0, "it is no live migration");
         assert!(cluster.restart_as(1, SUPPORTED_FEATURES).is_none());
-        assert_eq!(cluster.committed.finalized_level(), level);
+        let image = &cluster.committed;
+        assert!(image.is_native() && !image.is_finalized() && !image.may_have_old_nodes());
+        let enabled = ["transaction.version", "group.version", "share.version"].map(|name| image.feature(name));
+        assert_eq!(enabled, if stored <= Some(2) { [2, 1, 1].map(Some) } else { [None; 3] }, "{stored:?}");
+        let healing = crate::balancer::Policy::of(image, &Settings::default()).healing;
+        assert_eq!(healing == crate::balancer::Mode::On, stored == Some(5), "it moves nothing unless it did before");
+
         let refused = cluster.restart_as(2, release).expect("it is too old");
-        assert!(refused.message.starts_with("Broker 2 runs Vltava 0.4 or older") && cluster.decided == 0);
-        assert!(cluster.update(upgrade::FEATURE, LATEST).contains(&format!("broker 2 supports only {level}")));
-        cluster.restart_as(2, SUPPORTED_FEATURES);
-        assert_eq!(cluster.committed.finalized_level(), level);
-        cluster.decide(Command::FenceBroker { broker: NodeId(2), epoch: 12 });
-        assert!(cluster.update(upgrade::FEATURE, LATEST).contains("broker 2 is not running"));
+        assert!(refused.message.starts_with("Broker 2 does not support vltava.version 6") && cluster.decided == 0);
+        assert!(cluster.update(upgrade::FEATURE, LATEST).contains("broker 2 is not upgraded"));
         cluster.restart_as(2, SUPPORTED_FEATURES);
         assert_eq!(cluster.update(upgrade::FEATURE, LATEST), "ok");
-        assert!(cluster.update(upgrade::FEATURE, level).contains("Cannot lower"));
-        assert_eq!(cluster.restart_as(2, release).map(|refused| refused.code), Some(ErrorCode::UNSUPPORTED_VERSION));
-        assert_eq!(cluster.committed.feature(upgrade::FEATURE), None, "Kafka stops at an unknown feature");
+        assert!(cluster.committed.is_finalized());
     }
 }
 
 #[test]
-fn only_peers_before_the_previous_release_are_refused() {
-    let is_refused = |features: Features, lists_own_apis| {
+fn the_previous_release_may_return_until_the_upgrade_is_finalized() {
+    let mut cluster = Cluster::left_by(BUILD_29EEB388, &[upgrade::format_record(PREVIOUS)]);
+    for (id, release) in [(1, SUPPORTED_FEATURES), (2, SUPPORTED_FEATURES), (2, BUILD_29EEB388)] {
+        assert!(cluster.restart_as(id, release).is_none());
+        cluster.decide(Command::EndMigration);
+        assert_eq!(cluster.committed.format(), PREVIOUS);
+    }
+    assert!(cluster.update(upgrade::FEATURE, LATEST).contains("broker 2 is not upgraded"));
+    cluster.restart_as(2, SUPPORTED_FEATURES);
+    cluster.decide(Command::FenceBroker { broker: NodeId(2), epoch: 12 });
+    assert!(cluster.update(upgrade::FEATURE, LATEST).contains("broker 2 is not running"));
+    cluster.restart_as(2, SUPPORTED_FEATURES);
+    assert_eq!(cluster.update(upgrade::FEATURE, LATEST), "ok");
+    assert!(cluster.update(upgrade::FEATURE, PREVIOUS).contains("Cannot lower"));
+    assert_eq!(cluster.restart_as(2, BUILD_29EEB388).map(|it| it.code), Some(ErrorCode::UNSUPPORTED_VERSION));
+    assert_eq!(cluster.committed.feature(upgrade::FEATURE), None, "Kafka stops at an unknown feature");
+}
+
+#[test]
+fn only_the_finalized_previous_release_may_run_beside_this_one() {
+    let refusal = |features: Features, format| {
         let feature_max = |name: &str| features.iter().find(|it| it.0 == name).map(|it| it.2);
-        upgrade::check_peer("a", feature_max, lists_own_apis).is_err()
+        upgrade::check_peer("a", feature_max, format).err().map(|refused| refused.message).unwrap_or_default()
     };
-    let (level_4, level_5): (Features, Features) = (&[(upgrade::FEATURE, 0, 4)], &[(upgrade::FEATURE, 0, 5)]);
-    assert!([BUILD_6BB0077, BUILD_9A06232, level_4].iter().all(|old| is_refused(old, false)));
-    assert!(!is_refused(level_4, true), "it is held at that level");
-    assert!([level_5, KAFKA, &[]].iter().all(|other| !is_refused(other, false)));
-}
-
-#[test]
-fn nothing_is_decided_that_the_first_release_cannot_read() {
-    let mut cluster = Cluster::left_by(BUILD_6BB0077, &[]);
-    cluster.grow(&[1, 2]);
-    for refusal in [
-        cluster.create(vec![topic("__transaction_state", 1, 1)]),
-        cluster.alter(Resource::new(ResourceKind::Broker, ""), set("vltava.log.free.bytes.min", "1")),
-        cluster.update("transaction.version", 2),
-    ] {
-        assert!(refusal.contains("until the upgrade is finalized"), "{refusal}");
+    for old in [BUILD_6BB0077, BUILD_9A06232, BUILD_96C3B75C] {
+        assert!(refusal(old, None).starts_with("a runs Vltava 0.5 or older"));
     }
-    let quota = [Record::ClientQuota(ClientQuotaRecord::default())];
-    assert!(upgrade::check_records(1, &quota).is_err() && upgrade::check_records(2, &quota).is_ok());
-}
-
-#[test]
-fn the_level_survives_the_removal_of_its_evidence() {
-    let key = Text::from("producer_byte_rate");
-    let entity: crate::quotas::Entity = [(Text::from("user"), None)].into_iter().collect();
-    let mut cluster = Cluster::left_by(BUILD_6BB0077, &[crate::quotas::record(&entity, &key, Some(1.0))]);
-    let changes = vec![QuotaChange { entity, limits: vec![(key, None)] }];
-    cluster.decide(Command::AlterQuotas { changes, validate_only: false });
-    assert!(cluster.committed.quotas().is_empty());
-    assert_eq!(cluster.committed.finalized_level(), 2);
+    assert!(refusal(BUILD_29EEB388, Some(5)).starts_with("a runs Vltava 29eeb388 at vltava.version 5"));
+    for (features, format) in
+        [(BUILD_29EEB388, Some(6)), (BUILD_29EEB388, None), (SUPPORTED_FEATURES, None), (KAFKA, None)]
+    {
+        assert_eq!(refusal(features, format), "");
+    }
 }
 
 #[test]
 fn new_and_taken_over_clusters_start_finalized() {
-    assert_eq!(Cluster::one().committed.finalized_level(), LATEST);
+    assert_eq!(Cluster::one().committed.format(), LATEST);
     let mut cluster = Cluster::left_by(KAFKA, &[]);
     cluster.restart_as(1, SUPPORTED_FEATURES);
-    assert_eq!(cluster.committed.finalized_level(), LATEST);
+    assert_eq!(cluster.committed.format(), LATEST);
 }
 
 #[test]
@@ -179,30 +187,4 @@ fn only_a_cluster_that_is_created_with_racks_fetches_from_followers_by_default()
         assert_eq!(old.update(upgrade::FEATURE, LATEST), "ok");
         assert!(!is_on(&old, None) && is_on(&old, Some("org.apache.kafka.common.replica.RackAwareReplicaSelector")));
     }
-}
-
-#[test]
-fn the_features_for_racks_need_level_5() {
-    let mut held = Cluster::new(&[broker(1, Some("a"))], &[(upgrade::LEVEL_MAX, "4")]);
-    assert!(!held.committed.fetches_from_followers(&Settings::default()));
-    held.create(vec![topic("t", 1, 1)]);
-    let results = [
-        held.alter(Resource::topic("t"), set(crate::racks::LEADER_RACK, "a")),
-        held.alter(Resource::new(ResourceKind::Broker, ""), set(crate::racks::NETWORKS, "::/0:a")),
-    ];
-    assert!(results.iter().all(|result| result.starts_with("UNSUPPORTED_VERSION")), "{results:?}");
-}
-
-#[test]
-fn deletion_protection_and_the_delivery_delay_need_level_6() {
-    use crate::deletion_protection::{BROKER_SETTING, TOPIC_SETTING};
-    let mut held = Cluster::new(&[broker(1, None)], &[(upgrade::LEVEL_MAX, "5")]);
-    held.create(vec![topic("t", 1, 1)]);
-    let results = [
-        held.create(vec![NewTopic { configs: vec![(TOPIC_SETTING.into(), Some("true".into()))], ..topic("u", 1, 1) }]),
-        held.alter(Resource::topic("t"), set(TOPIC_SETTING, "true")),
-        held.alter(Resource::new(ResourceKind::Broker, ""), set(BROKER_SETTING, "true")),
-        held.alter(Resource::new(ResourceKind::Group, "g"), set("vltava.share.delivery.delay.ms", "1")),
-    ];
-    assert!(results.iter().all(|result| result.contains("6 is required")), "{results:?}");
 }

@@ -93,7 +93,7 @@ impl Results {
         let states = match session.client.scrub_replicas(node, partitions, started.elapsed()).await {
             Err(Error::Unsupported) => {
                 return Err(CliError::failed(format!(
-                    "broker {node} cannot scrub on request: that needs Vltava at vltava.version 4; see `vltava cluster upgrade`"
+                    "broker {node} cannot scrub on request: it runs Kafka, or the migration from Kafka has not ended"
                 )));
             }
             result => result.map_err(session.context(format!("scrubbing the replicas of broker {node}")))?,

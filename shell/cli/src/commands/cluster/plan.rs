@@ -79,7 +79,7 @@ fn text(plan: &ClusterPlan, table: &Table) -> String {
 pub async fn fetch(session: &Session) -> Result<ClusterPlan, CliError> {
     match session.client.cluster_plan().await {
         Err(Error::Unsupported) => Err(CliError::failed(
-            "the controller moves replicas only from vltava.version 4 on; see `vltava cluster upgrade`, or use `vltava broker \
+            "the controller moves replicas only once no node runs Kafka; until then, use `vltava broker \
              drain` and `vltava cluster balance`",
         )),
         plan => plan.map_err(session.context("describing the controller's plan")),

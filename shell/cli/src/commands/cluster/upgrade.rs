@@ -16,9 +16,7 @@ const PROPAGATION: Duration = Duration::from_secs(5);
 ///
 /// The state is incomplete while some nodes are not upgraded or not running, ready when all are, and then finalized.
 ///
-/// Finalizing needs Alter on the cluster. It also enables consumer groups from metadata.version 4.0-IV0, share groups
-/// from 4.2-IV0 and streams groups from 4.2-IV1, and after release 0.1 it sets transaction.version=2. No other Kafka
-/// feature changes. If the state is ready after the last Kafka node was replaced, finalize too.
+/// Finalizing needs Alter on the cluster. It changes none of Kafka's feature levels.
 #[derive(Debug, Args)]
 #[command(
     after_help = "Until an upgrade is finalized, the cluster writes only what the previous release can read, so every node \
@@ -48,7 +46,7 @@ impl Upgrade {
             }
             // The operator's next command may use a new feature through any broker.
             let deadline = Instant::now() + PROPAGATION;
-            while status.running().any(|levels| levels.finalized < Some(target)) && Instant::now() < deadline {
+            while status.running().any(|levels| levels.finalized < target) && Instant::now() < deadline {
                 tokio::time::sleep(Duration::from_millis(50)).await;
                 status = Status::read(session).await?;
             }
@@ -63,13 +61,7 @@ impl Upgrade {
         match session.client.update_features(levels, FeatureChange::Upgrade, !self.finalize).await {
             Ok(()) => Ok(None),
             Err(Error::Refused(refused)) if refused.code == ErrorCode::INVALID_UPDATE_VERSION => {
-                let reason = refused.to_string();
-                let is_old = reason.contains("Local controller");
-                Ok(Some(if is_old {
-                    "the active controller runs an older release: upgrade it".to_owned()
-                } else {
-                    reason
-                }))
+                Ok(Some(refused.to_string()))
             }
             Err(error) if !self.finalize => Ok(Some(format!("the controllers could not be checked: {error}"))),
             Err(error) => Err(session.context("finalizing the upgrade")(error)),
@@ -88,7 +80,7 @@ fn print(status: &Status, session: &Session, target: i16, blocker: Option<&str>)
         None if finalized >= Some(target) => ("finalized", "all features of this level are enabled"),
         None => ("ready", "rollback is possible until you run `vltava cluster upgrade --finalize`"),
     };
-    let level = finalized.map_or("unknown until a broker is upgraded".to_owned(), |level| level.to_string());
+    let level = finalized.map_or("none yet".to_owned(), |level| level.to_string());
     session.print(
         || json!({ "state": state, "level": finalized, "target": target, "blocker": blocker, "brokers": table.json() }),
         || format!("{table}\ncluster level ({FEATURE}): {level}\n{state}: {summary}\n"),

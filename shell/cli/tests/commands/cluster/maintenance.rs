@@ -76,8 +76,6 @@ fn maintenance_is_refused_with_its_cause() {
     assert_output(&world, "broker maintenance start 1 --duration 0s", "at least 1s");
     assert_output(&world, "broker maintenance start 1", "use --allow-downtime");
     assert_output(&world, "broker maintenance start 1 --allow-downtime", "may be stopped");
-    let old = World::with(&["--set", "vltava.version.max=4"]);
-    assert_output(&old, "broker maintenance start 1 --allow-downtime", "use `vltava broker can-stop 1`");
 }
 
 #[test]

@@ -3,7 +3,7 @@
 use crate::world::World;
 use std::time::Duration;
 
-const OLD: &str = "vltava.version.max=1\n";
+const OLD: &str = "vltava.version.max=6\n";
 
 /// Node `id` listens on the port of that number.
 pub(super) fn node(id: usize, roles: &str, voters: &str, more: &str) -> String {
@@ -43,21 +43,19 @@ fn finalizing_waits_for_brokers_and_controller_only_nodes() {
     let voters = "1@127.0.0.1:PORT1,2@127.0.0.1:PORT2,3@127.0.0.1:PORT3";
     let nodes = [0, 1, 2, 3].map(|id| node(id, if id == 0 { "broker" } else { "controller" }, voters, OLD));
     let mut world = World::of_files(&nodes.each_ref().map(String::as_str));
-    await_output(&world, "cluster upgrade", "(vltava.version): 1");
+    await_output(&world, "cluster upgrade", "(vltava.version): 6");
     (0..3).for_each(|node| restart_without(&mut world, node, OLD));
     await_output(&world, "cluster upgrade", "supports only");
     // Another node becomes the active controller, and has to query this one.
-    while !world.run("cluster upgrade --finalize").contains("controller 3 supports only vltava.version 1") {
+    while !world.run("cluster upgrade --finalize").contains("controller 3 supports only vltava.version 6") {
         assert!(world.is_within_timeout(), "{}", world.run("cluster upgrade"));
         world.restart(3, &world.file("3.properties"));
         await_output(&world, "cluster upgrade", "supports only");
     }
     restart_without(&mut world, 3, OLD);
     await_output(&world, "cluster upgrade", "\nready: ");
-    let quota = "quota set --user alice --produce 10MB";
-    assert_output(&world, quota, "Cannot use client quotas until the upgrade is finalized");
     (0..2).for_each(|_| assert_output(&world, "cluster upgrade --finalize", "\nfinalized: "));
-    assert!(world.feed(quota, b"").status.success());
+    assert_output(&world, "cluster upgrade", "(vltava.version): 7");
 }
 
 #[test]

@@ -1,4 +1,4 @@
-//! Drills for rolling upgrade and rollback with the last two releases, and for the upgrade of a stopped cluster from each older one.
+//! Drills for rolling upgrade and rollback with the previous release, and for the upgrade of a stopped cluster from each older one.
 
 mod addresses;
 
@@ -12,17 +12,16 @@ const UPGRADE: &[(&str, &str)] =
 /// The commands that check an upgrade are those of the rolling one.
 const STOPPED: &[(&str, &str)] =
     &[(PAGE, "Rolling upgrade"), (PAGE, "Finalize"), (PAGE, "Upgrade from an older release")];
-const RELEASE_0_5: &str = "96c3b75c";
 const PREVIOUS: &str = "29eeb388";
 
 pub const DRILLS: &[Drill] = &[
-    Drill { name: "upgrade-6bb0077", covers: STOPPED, is_quick: false, run: from_level_1 },
+    Drill { name: "upgrade-6bb0077", covers: STOPPED, is_quick: false, run: from_first_release },
     Drill { name: "upgrade-9a06232", covers: STOPPED, is_quick: false, run: |it| upgrade_stopped(it, "9a06232") },
     Drill { name: "upgrade-f2c0cdb", covers: STOPPED, is_quick: false, run: |it| upgrade_stopped(it, "f2c0cdb") },
-    Drill { name: "upgrade-574ba19a", covers: STOPPED, is_quick: false, run: from_level_4 },
-    Drill { name: "upgrade-96c3b75c", covers: UPGRADE, is_quick: true, run: from_level_5 },
-    Drill { name: "upgrade-96c3b75c-at-level-3", covers: UPGRADE, is_quick: false, run: rolling_from_level_3 },
-    Drill { name: "upgrade-29eeb388", covers: UPGRADE, is_quick: true, run: from_level_6 },
+    Drill { name: "upgrade-574ba19a", covers: STOPPED, is_quick: false, run: |it| upgrade_with_bucket(it, "574ba19a") },
+    Drill { name: "upgrade-96c3b75c", covers: STOPPED, is_quick: true, run: |it| upgrade_with_bucket(it, "96c3b75c") },
+    Drill { name: "upgrade-29eeb388-unfinalized", covers: STOPPED, is_quick: false, run: from_unfinalized },
+    Drill { name: "upgrade-29eeb388", covers: UPGRADE, is_quick: true, run: from_previous },
     Drill { name: "upgrade-29eeb388-addresses", covers: &[], is_quick: true, run: keep_addresses },
     Drill { name: "internal-topics", covers: &[(PAGE, "Repair an internal topic")], is_quick: false, run: repair },
 ];
@@ -41,7 +40,7 @@ impl Release {
     }
 }
 
-fn from_level_1(cluster: &mut Cluster) -> Outcome {
+fn from_first_release(cluster: &mut Cluster) -> Outcome {
     cluster.has_all_features = false;
     cluster.settings = "offsets.topic.num.partitions=3".to_owned();
     upgrade_stopped(cluster, "6bb0077")?;
@@ -53,9 +52,9 @@ fn from_level_1(cluster: &mut Cluster) -> Outcome {
     cluster.verify()
 }
 
-fn from_level_4(cluster: &mut Cluster) -> Outcome {
+fn upgrade_with_bucket(cluster: &mut Cluster, commit: &str) -> Outcome {
     add_bucket(cluster);
-    upgrade_stopped(cluster, "574ba19a")?;
+    upgrade_stopped(cluster, commit)?;
     cluster.wait_output("vltava bucket verify --from file://bucket", "restorable")
 }
 
@@ -65,12 +64,26 @@ fn add_bucket(cluster: &mut Cluster) {
 
 fn upgrade_stopped(cluster: &mut Cluster, commit: &str) -> Outcome {
     let (old, new) = start_release(cluster, commit, "")?;
+    replace_stopped(cluster, &old, &new, "runs Vltava 0.5 or older")
+}
+
+/// At format 3, the log directories have marker files instead of a state file. A live migration left clusters there.
+fn from_unfinalized(cluster: &mut Cluster) -> Outcome {
+    let (old, new) = start_release(cluster, PREVIOUS, " --set vltava.version.max=3")?;
+    cluster.run("! ls data/*/.vltava_state")?;
+    // Its nodes support format 6, as after an upgrade that was never finalized.
+    let old = Release { flags: "", ..old };
+    (1..=3).try_for_each(|id| old.install(cluster, id).and_then(|()| cluster.restart(id)))?;
+    replace_stopped(cluster, &old, &new, "runs Vltava 29eeb388 at vltava.version 3")
+}
+
+fn replace_stopped(cluster: &mut Cluster, old: &Release, new: &Release, refusal: &str) -> Outcome {
     // 6bb0077 checkpoints log start offsets only periodically, so killing it below would undo the history's DeleteRecords.
     cluster.restart(3)?;
 
     // Mistake: a rolling upgrade. The node is refused, and continues on its old release.
     cluster.stop(&[1])?;
-    cluster.refuse(&voter_command(1), "runs Vltava 0.4 or older")?;
+    cluster.refuse(&voter_command(1), refusal)?;
     cluster.start_all()?;
     cluster.verify()?;
 
@@ -80,31 +93,19 @@ fn upgrade_stopped(cluster: &mut Cluster, commit: &str) -> Outcome {
     (1..=3).try_for_each(|id| new.install(cluster, id))?;
     cluster.start_all()?;
     cluster.verify()?;
-    use_features(cluster)?;
-    finalize(cluster, &old)
+    cluster.change_metadata()?;
+    finalize(cluster, old)
 }
 
-fn from_level_5(cluster: &mut Cluster) -> Outcome {
-    add_bucket(cluster);
-    let (old, new) = start_release(cluster, RELEASE_0_5, "")?;
-    roll_forward(cluster, &new)?;
-    cluster.refuse("vltava topic create protected --config vltava.deletion.protection=true", "6 is required")?;
-    roll_back_two(cluster, &old, &new)?;
-
-    (1..=2).try_for_each(|id| switch(cluster, id, &new))?;
-    let status = cluster.documented("cluster upgrade$")?;
-    cluster.wait_output(&status, "\nready")?;
-    cluster.step("--finalize")?;
-    cluster.wait_output(&status, "\nfinalized")
-}
-
-fn from_level_6(cluster: &mut Cluster) -> Outcome {
+fn from_previous(cluster: &mut Cluster) -> Outcome {
     add_bucket(cluster);
     let (old, new) = start_release(cluster, PREVIOUS, "")?;
     roll_forward(cluster, &new)?;
     cluster.wait_output(&cluster.documented("cluster upgrade$")?, "(vltava.version): 6")?;
     use_defaults(cluster, "ponds")?;
     roll_back_two(cluster, &old, &new)?;
+    // Mistake: finalizing while nodes run the old release.
+    cluster.refuse(&cluster.documented("--finalize")?, "not upgraded")?;
     // The last node follows under load, so that the old release alone serves everything.
     switch(cluster, 3, &old)?;
     cluster.verify()?;
@@ -163,47 +164,6 @@ fn start_release(cluster: &mut Cluster, commit: &str, flags: &'static str) -> Ou
     Ok((old, Release { binary: cluster.site.binary.clone(), flags: "" }))
 }
 
-/// Below level 4, the log directories have marker files instead of a state file.
-fn rolling_from_level_3(cluster: &mut Cluster) -> Outcome {
-    let (old, new) = start_release(cluster, RELEASE_0_5, " --set vltava.version.max=3")?;
-    let (status, command) = (cluster.documented("cluster upgrade$")?, cluster.documented("--finalize")?);
-
-    // Mistakes: finalizing early, and using a new feature, under an old and then under a new controller.
-    switch(cluster, 1, &new)?;
-    cluster.refuse(&command, "not upgraded")?;
-    use_features(cluster)?;
-    switch(cluster, 2, &new)?;
-    cluster.wait("an upgraded controller", |cluster| {
-        if cluster.controller()? == 3 {
-            cluster.restart(3)?;
-        }
-        ensure(cluster.controller()? != 3, "node 3 was elected again")
-    })?;
-    cluster.refuse(&command, "broker 3 is not upgraded")?;
-    use_features(cluster)?;
-    cluster.wait_output(&status, "\nincomplete")?;
-
-    // Interruption: all nodes crash while the versions are mixed, and one comes back rolled back.
-    (1..=3).try_for_each(|id| cluster.kill(id))?;
-    old.install(cluster, 2)?;
-    cluster.start_all()?;
-    cluster.verify()?;
-
-    (2..=3).try_for_each(|id| switch(cluster, id, &new))?;
-    cluster.wait_output(&status, "\nready")?;
-    use_features(cluster)?;
-    (1..=3).try_for_each(|id| switch(cluster, id, &old))?;
-    cluster.wait("a clean report", |cluster| cluster.step("doctor"))?;
-    // After the rollback there is nothing to finalize.
-    cluster.wait_output(&command, "(vltava.version): 3")?;
-    cluster.change_metadata()?;
-    cluster.verify()?;
-
-    (1..=3).try_for_each(|id| switch(cluster, id, &new))?;
-    cluster.run("! ls data/*/.vltava_state")?;
-    finalize(cluster, &old)
-}
-
 fn finalize(cluster: &mut Cluster, old: &Release) -> Outcome {
     let (status, command) = (cluster.documented("cluster upgrade$")?, cluster.documented("--finalize")?);
     cluster.wait_output(&status, "\nready")?;
@@ -237,15 +197,6 @@ fn switch(cluster: &mut Cluster, id: u16, release: &Release) -> Outcome {
     cluster.start(id)?;
     cluster.step("can-stop")?;
     cluster.progress()
-}
-
-/// What the old release supports must work, and what it does not must be refused.
-fn use_features(cluster: &mut Cluster) -> Outcome {
-    if !cluster.has_all_features {
-        cluster.refuse("vltava quota set --user alice --produce 1MB", "")?;
-        cluster.refuse("echo secret | vltava user add alice --password-file -", "")?;
-    }
-    cluster.change_metadata()
 }
 
 fn repair(cluster: &mut Cluster) -> Outcome {

@@ -44,7 +44,6 @@ impl GroupOperator {
         (oracle, history): (SharedOracle, SharedHistory),
         (setup, replicas): (Vec<Request>, i16),
     ) -> GroupOperator {
-        // Both settings need the same `vltava.version`.
         let protection =
             history.borrow().has_delay().then(|| ("vltava.deletion.protection".to_owned(), "true".to_owned()));
         let configs = Vec::from_iter(protection);

@@ -12,11 +12,7 @@ use super::node::{BACKGROUND_MS, CHECKPOINT_MS, Node, SEGMENT_MS};
 use super::view::View;
 use kafka::Kafka;
 use log::Disk;
-use metadata::upgrade::{FEATURE, LATEST, LEVEL_MAX};
 use recording::Recording;
-
-/// The last level at which each marker of a log directory has its own file.
-const SEPARATE_MARKERS: &str = "3";
 
 /// Records a start, up to the first periodic checkpoint.
 fn startup(node: Node, view: &View) -> Recording {
@@ -170,12 +166,10 @@ fn compaction() {
 
 #[test]
 fn marker_migration() {
-    let fixture = Fixture::with_settings(&[(LEVEL_MAX, SEPARATE_MARKERS)]);
+    let fixture = Fixture::new();
+    fixture.clean.disks.iter().for_each(crate::directory_state::leave_markers);
     fixture.clean.disks.iter().for_each(files::sync);
     let mut recording = startup(fixture.clean, &fixture.view);
-    let view = recording.change(|node| node.finalize(LATEST));
-    assert_eq!(view.state[FEATURE], Ok([LATEST.to_string()].into()));
-    recording.node.sleep_ms(CHECKPOINT_MS + BACKGROUND_MS);
     recording.node.stop();
     recording.node.start();
     recording.node.sleep_ms(BACKGROUND_MS);

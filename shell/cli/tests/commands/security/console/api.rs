@@ -128,10 +128,10 @@ fn the_overview_reports_maintenance() {
 
 #[test]
 fn the_overview_reports_an_upgrade_until_it_is_finalized() {
-    let (mut node, _) = start(&[PLAINTEXT, "vltava.version.max=2\n"]);
+    let (mut node, _) = start(&[PLAINTEXT, "vltava.version.max=6\n"]);
     node.start(&[PLAINTEXT, HTTP]);
     let browser = Browser::at(&printed_url(&node));
-    wait("the upgrade", || browser.get("overview").json()["upgrade"]["level"] == 2);
+    wait("the upgrade", || browser.get("overview").json()["upgrade"]["level"] == 6);
     node.run("vltava cluster upgrade --finalize");
     assert_eq!(browser.get("overview").json()["upgrade"], json!(null));
 }
