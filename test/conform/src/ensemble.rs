@@ -10,11 +10,11 @@ use crate::takeover::{START_MAX, run_java, same};
 use std::fs;
 use std::io::{Read, Write};
 use std::net::{Shutdown, TcpStream};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::Command;
 use std::thread;
 use std::time::{Duration, Instant};
-use vltava_process::{Process, Serve, free_port, stop_all, vltava};
+use vltava_process::{Cluster, Serve, free_port, vltava};
 
 const COUNT: usize = 3;
 const PATH: &str = "/kafka";
@@ -31,52 +31,24 @@ pub struct Options {
     pub kafka: String,
 }
 
-/// Builds the command that starts one process, from its index and directory.
-type Start = dyn Fn(usize, &Path) -> Command;
-
-/// Processes of one binary, each with a directory, that can be killed and restarted.
-struct Group {
-    directory: PathBuf,
-    /// The client address of each.
-    ports: Vec<u16>,
-    start: Box<Start>,
-    processes: Vec<Option<Process>>,
+/// Starts one node for each client port. `command` is given the node's subdirectory, which is named after its index.
+fn spawn_nodes(directory: &Path, ports: &[u16], command: impl Fn(&Path) -> Command) -> Cluster {
+    let mut nodes = Cluster::default();
+    for (at, port) in ports.iter().enumerate() {
+        let home = directory.join(at.to_string());
+        nodes.spawn(at, format!("127.0.0.1:{port}"), command(&home), home.join("log")).expect("the node starts");
+    }
+    nodes
 }
 
-impl Group {
-    fn start(directory: PathBuf, ports: Vec<u16>, start: impl Fn(usize, &Path) -> Command + 'static) -> Group {
-        let mut group =
-            Group { directory, ports, start: Box::new(start), processes: (0..COUNT).map(|_| None).collect() };
-        (0..COUNT).for_each(|at| group.launch(at));
-        group
-    }
-
-    fn launch(&mut self, at: usize) {
-        let home = self.directory.join(at.to_string());
-        let process = Process::spawn(&mut (self.start)(at, &home), home.join("log"));
-        self.processes[at] = Some(process.expect("the program starts"));
-    }
-
-    fn wait_listening(&mut self) {
-        for (process, port) in self.processes.iter_mut().flatten().zip(&self.ports) {
-            process.wait_listening(&format!("127.0.0.1:{port}"), START_MAX).expect("the node starts");
-        }
-    }
-
-    fn addresses(&self) -> String {
-        self.ports.iter().map(|port| format!("127.0.0.1:{port}")).collect::<Vec<_>>().join(",")
-    }
-
-    fn kill(&mut self, at: usize) {
-        self.processes[at] = None;
-    }
-
-    fn stop(&mut self) {
-        stop_all(self.processes.iter_mut().filter_map(Option::take).collect()).expect("the processes stop");
-    }
+/// Kills a node, and starts it again after [`CALM`].
+fn interrupt(nodes: &mut Cluster, at: usize) {
+    nodes.kill(at);
+    thread::sleep(CALM);
+    nodes.respawn(at).expect("the node starts");
 }
 
-fn zookeeper(directory: &Path) -> Group {
+fn zookeeper(directory: &Path) -> Cluster {
     let directory = directory.join("zookeeper");
     let ports: Vec<u16> = (0..3 * COUNT).map(|_| free_port()).collect();
     let server = |at: usize| format!("server.{}=127.0.0.1:{}:{}\n", at + 1, ports[COUNT + at], ports[2 * COUNT + at]);
@@ -92,7 +64,7 @@ fn zookeeper(directory: &Path) -> Group {
         );
         fs::write(home.join("zoo.cfg"), settings).expect("the directory is writable");
     }
-    Group::start(directory, ports[..COUNT].to_vec(), |_, home| {
+    spawn_nodes(&directory, &ports[..COUNT], |home| {
         let mut server = java(&foreign::classpath(), "org.apache.zookeeper.server.quorum.QuorumPeerMain");
         server.arg(home.join("zoo.cfg"));
         server
@@ -100,16 +72,18 @@ fn zookeeper(directory: &Path) -> Group {
 }
 
 /// Which server leads the ensemble, once one does.
-fn leader(zookeeper: &Group) -> usize {
-    let mode = |port: &u16| {
+fn leader(zookeeper: &Cluster) -> usize {
+    let mode = |address: &str| {
         let mut printed = String::new();
-        let mut stream = TcpStream::connect(("127.0.0.1", *port)).ok()?;
+        let mut stream = TcpStream::connect(address).ok()?;
         stream.write_all(b"srvr").ok()?;
         let _ = stream.shutdown(Shutdown::Write);
         stream.read_to_string(&mut printed).ok()?;
         Some(printed.contains("Mode: leader"))
     };
-    until("ZooKeeper has no leader", || zookeeper.ports.iter().position(|port| mode(port) == Some(true)))
+    until("ZooKeeper has no leader", || {
+        zookeeper.bootstrap().split(',').position(|address| mode(address) == Some(true))
+    })
 }
 
 fn until<T>(otherwise: &str, mut look: impl FnMut() -> Option<T>) -> T {
@@ -165,8 +139,8 @@ pub fn run(options: &Options) -> Result<(), String> {
     fs::remove_dir_all(&directory).map_err(|error| error.to_string())
 }
 
-/// Fills a Kafka cluster and stops it. Returns its contents and the location of its configuration.
-fn fill(options: &Options, directory: &Path, zookeeper: &Group) -> (Vec<u16>, String) {
+/// Fills a Kafka cluster and stops it. Returns its client ports and a digest of its contents.
+fn fill(options: &Options, directory: &Path, zookeeper: &Cluster) -> (Vec<u16>, String) {
     let ports: Vec<u16> = (0..COUNT).map(|_| free_port()).collect();
     let brokers = directory.join("brokers");
     for (at, port) in ports.iter().enumerate() {
@@ -179,21 +153,20 @@ fn fill(options: &Options, directory: &Path, zookeeper: &Group) -> (Vec<u16>, St
              transaction.state.log.min.isr=2\n{SECURED}",
             at + 1,
             home.join("data").display(),
-            zookeeper.addresses(),
+            zookeeper.bootstrap(),
         );
         fs::write(home.join("server.properties"), settings).expect("the directory is writable");
     }
-    let classpath = options.kafka.clone();
-    let mut kafka = Group::start(brokers, ports.clone(), move |_, home| {
-        let mut broker = java(&classpath, "kafka.Kafka");
+    let mut kafka = spawn_nodes(&brokers, &ports, |home| {
+        let mut broker = java(&options.kafka, "kafka.Kafka");
         broker.arg(home.join("server.properties"));
         broker
     });
-    let bootstrap = kafka.addresses();
-    kafka.wait_listening();
+    let bootstrap = kafka.bootstrap();
+    kafka.wait_listening(START_MAX).expect("the brokers start");
     run_java(&bootstrap, "java/Fill.java", &["old", &options.records.to_string(), "3", "security"]);
     let old = run_java(&bootstrap, "java/Digest.java", &[]);
-    kafka.stop();
+    kafka.stop_all().expect("the nodes stop");
     (ports, old)
 }
 
@@ -209,11 +182,11 @@ fn go(options: &Options, directory: &Path) -> Result<(), String> {
         let file = directory.join("brokers").join(at.to_string()).join("server.properties").display().to_string();
         must(&["takeover", "--apply", "--in-zookeeper", &file], "To start Vltava");
     }
-    let mut nodes = Group::start(directory.join("brokers"), ports, |_, home| {
+    let mut nodes = spawn_nodes(&directory.join("brokers"), &ports, |home| {
         Serve::new().config(home.join("server.properties")).set(["vltava.http.listen=none"]).into_command()
     });
-    let bootstrap = nodes.addresses();
-    nodes.wait_listening();
+    let bootstrap = nodes.bootstrap();
+    nodes.wait_listening(START_MAX).expect("the brokers start");
     same(&old, &run_java(&bootstrap, "java/Digest.java", &[]), "the contents changed in the takeover");
     step("taken over with ZooKeeper: the contents are unchanged");
 
@@ -228,23 +201,16 @@ fn go(options: &Options, directory: &Path) -> Result<(), String> {
         step(&format!("{name}: the cluster has recovered"));
     };
     for _ in 0..2 {
-        strike("controller", &mut || {
-            let holder = controller(&bootstrap);
-            nodes.kill(holder);
-            thread::sleep(CALM);
-            nodes.launch(holder);
-        });
+        strike("controller", &mut || interrupt(&mut nodes, controller(&bootstrap)));
         strike("its leader", &mut || {
             let at = leader(&zookeeper);
-            zookeeper.kill(at);
-            thread::sleep(CALM);
-            zookeeper.launch(at);
+            interrupt(&mut zookeeper, at);
         });
     }
     strike("all of it", &mut || {
-        (0..COUNT).for_each(|at| zookeeper.kill(at));
+        zookeeper.kill_all();
         thread::sleep(options.away);
-        (0..COUNT).for_each(|at| zookeeper.launch(at));
+        zookeeper.respawn_all().expect("ZooKeeper starts");
         leader(&zookeeper);
     });
     strike("both at once", &mut || {
@@ -252,21 +218,16 @@ fn go(options: &Options, directory: &Path) -> Result<(), String> {
         nodes.kill(holder);
         zookeeper.kill(at);
         thread::sleep(CALM);
-        nodes.launch(holder);
-        zookeeper.launch(at);
+        nodes.respawn(holder).expect("the node starts");
+        zookeeper.respawn(at).expect("ZooKeeper starts");
     });
     strike("the move", &mut || {
         must(&["cluster", "move-metadata", "--bootstrap", &bootstrap], "KRaft quorum; voters");
         thread::sleep(CALM);
         must(&["cluster", "move-metadata", "--final", "--bootstrap", &bootstrap], "they no longer need ZooKeeper");
     });
-    zookeeper.stop();
-    strike("afterwards", &mut || {
-        let holder = controller(&bootstrap);
-        nodes.kill(holder);
-        thread::sleep(CALM);
-        nodes.launch(holder);
-    });
+    zookeeper.stop_all().expect("the nodes stop");
+    strike("afterwards", &mut || interrupt(&mut nodes, controller(&bootstrap)));
 
     let mut findings: Vec<String> = load.check().err().into_iter().collect();
     let healed = now();
@@ -280,10 +241,10 @@ fn go(options: &Options, directory: &Path) -> Result<(), String> {
     let kept: String = digest.split_inclusive('\n').filter(|line| old.contains(*line)).collect();
     same(&old, &kept, "the contents changed in the takeover");
     for at in 0..COUNT {
-        let log = zookeeper.directory.join(at.to_string()).join("version-2").display().to_string();
+        let log = directory.join(format!("zookeeper/{at}/version-2")).display().to_string();
         println!("ZooKeeper {}: {}", at + 1, run_java(&bootstrap, "java/Writers.java", &[&log, PATH]).trim_end());
     }
-    nodes.stop();
+    nodes.stop_all().expect("the nodes stop");
     if findings.is_empty() {
         step("no records lost, duplicated or reordered");
         return Ok(());

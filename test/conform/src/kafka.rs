@@ -3,12 +3,12 @@
 use crate::foreign;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
-use vltava_process::{DEADLINE, Process, free_port, is_listening, poll, stop_all};
+use vltava_process::{Cluster, DEADLINE, free_port, is_listening, poll};
 
 pub const HEAP_BYTES: u64 = 512 << 20;
 
 pub struct Kafka {
-    nodes: Vec<Process>,
+    nodes: Cluster,
     classpath: String,
     pub directory: PathBuf,
     pub bootstrap: String,
@@ -32,7 +32,7 @@ impl Kafka {
         let voters: Vec<String> =
             ports.iter().enumerate().map(|(at, (_, controller))| format!("{at}@127.0.0.1:{controller}")).collect();
         let bootstrap: Vec<String> = ports.iter().map(|(client, _)| format!("127.0.0.1:{client}")).collect();
-        let mut kafka = Kafka { nodes: Vec::new(), classpath, directory, bootstrap: bootstrap.join(",") };
+        let mut kafka = Kafka { nodes: Cluster::default(), classpath, directory, bootstrap: bootstrap.join(",") };
         for (at, (client, controller)) in ports.into_iter().enumerate() {
             let home = kafka.directory.join(at.to_string());
             std::fs::create_dir_all(&home).expect("the node's directory can be created");
@@ -60,16 +60,12 @@ impl Kafka {
     /// A cluster without running nodes.
     #[must_use]
     pub fn without_nodes(directory: PathBuf, bootstrap: String) -> Kafka {
-        Kafka { nodes: Vec::new(), classpath: foreign::classpath(), directory, bootstrap }
+        Kafka { nodes: Cluster::default(), classpath: foreign::classpath(), directory, bootstrap }
     }
 
-    /// Starts a node with these settings. `format` has extra arguments for `kafka-storage format`.
+    /// Starts the next node of `bootstrap` with these settings. `format` has extra arguments for `kafka-storage format`.
     pub fn launch(&mut self, settings: &Path, format: &[&str]) {
         format_storage(&self.classpath, settings, format);
-        self.spawn(settings);
-    }
-
-    fn spawn(&mut self, settings: &Path) {
         let mut kafka = java(&self.classpath, "kafka.Kafka");
         kafka.arg(settings);
         // The nodes are stopped together. One that is slower than the others loses its quorum, and would wait five
@@ -77,8 +73,9 @@ impl Kafka {
         if self.bootstrap.contains(',') {
             kafka.args(["--override", "controlled.shutdown.enable=false"]);
         }
-        let node = Process::spawn(&mut kafka, settings.with_extension("log"));
-        self.nodes.push(node.expect("Java is installed"));
+        let id = self.nodes.ids().len();
+        let address = self.bootstrap.split(',').nth(id).expect("each node has an address");
+        self.nodes.spawn(id, address, kafka, settings.with_extension("log")).expect("Java is installed");
     }
 
     /// Stops the cluster and restarts it on its data.
@@ -89,26 +86,24 @@ impl Kafka {
 
     /// Stops all nodes cleanly.
     pub fn stop(&mut self) {
-        stop_all(std::mem::take(&mut self.nodes)).expect("Kafka stops");
+        self.nodes.stop_all().expect("Kafka stops");
     }
 
     /// `kill -9` of the last node.
     pub fn kill_last(&mut self) {
-        self.nodes.pop().expect("a node runs").kill();
+        self.nodes.kill(self.nodes.running().pop().expect("a node runs"));
     }
 
     /// Starts all nodes on their data.
     pub fn again(&mut self) {
-        for node in 0..self.bootstrap.split(',').count() {
-            self.spawn(&self.directory.join(node.to_string()).join("server.properties"));
-        }
+        self.nodes.respawn_all().expect("Java is installed");
         self.wait();
     }
 
     /// Waits until each node accepts connections, which it does once it is registered.
     pub fn wait(&mut self) {
         let is_up = poll(DEADLINE, || {
-            self.nodes.iter_mut().try_for_each(Process::check_running).expect("every node runs");
+            self.nodes.check_running().expect("every node runs");
             self.bootstrap.split(',').all(is_listening).then_some(())
         });
         assert!(is_up.is_some(), "{}: no connection after {DEADLINE:?}", self.bootstrap);
@@ -117,7 +112,7 @@ impl Kafka {
 
 impl Drop for Kafka {
     fn drop(&mut self) {
-        self.nodes.clear();
+        self.nodes = Cluster::default();
         let _ = std::fs::remove_dir_all(&self.directory);
     }
 }

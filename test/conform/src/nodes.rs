@@ -1,5 +1,5 @@
 //! A three-node cluster whose nodes an external suite can kill, stop, pause and restart. Its state is in files, so that
-//! `ctl` can run as a separate process.
+//! `ctl` can run as a separate process. A `vltava_process::Cluster` can only control children of its own process.
 
 use crate::drills::Outcome;
 use crate::mixed::{Implementation, KAFKA_SETTINGS, Release, check_log};
@@ -10,7 +10,7 @@ use std::process::Command;
 use std::thread;
 use std::time::{Duration, Instant};
 use vltava_client::Client;
-use vltava_process::{Process, Serve, free_port, is_listening, poll, signal};
+use vltava_process::{Process, Serve, free_port, is_listening, poll, signal, voter_list};
 
 const COUNT: u16 = 3;
 const OPEN_MAX: Duration = Duration::from_secs(30);
@@ -38,13 +38,13 @@ impl Nodes {
         let nodes = Nodes::create(settings)?;
         let (directory, release) = (&nodes.directory, Release::install(KAFKA_VERSION)?);
         for id in 1..=COUNT {
-            let (client, controller) = (port(directory, id), port(directory, COUNT + id));
+            let (client, controller) = (address(directory, id), address(directory, COUNT + id));
             let text = format!(
                 "process.roles=broker,controller\nnode.id={id}\nlog.dirs={}\ncontroller.quorum.voters={}\n\
-                 listeners=PLAINTEXT://127.0.0.1:{client},CONTROLLER://127.0.0.1:{controller}\n\
+                 listeners=PLAINTEXT://{client},CONTROLLER://{controller}\n\
                  controller.listener.names=CONTROLLER\n{KAFKA_SETTINGS}{}\n",
                 directory.join(id.to_string()).display(),
-                voters(directory),
+                voter_list(&peers(directory)),
                 settings.join("\n")
             );
             fs::write(config(directory, id), text).map_err(|error| error.to_string())?;
@@ -119,15 +119,13 @@ impl Nodes {
 
     #[must_use]
     pub fn bootstrap(&self) -> String {
-        let address = |id| format!("127.0.0.1:{}", port(&self.directory, id));
-        (1..=COUNT).map(address).collect::<Vec<_>>().join(",")
+        Vec::from_iter((1..=COUNT).map(|id| address(&self.directory, id))).join(",")
     }
 
     /// `ID@HOST:PORT` of each.
     #[must_use]
     pub fn names(&self) -> String {
-        let name = |id| format!("{id}@127.0.0.1:{}", port(&self.directory, id));
-        (1..=COUNT).map(name).collect::<Vec<_>>().join(",")
+        voter_list(&Vec::from_iter((1..=COUNT).map(|id| address(&self.directory, id))))
     }
 
     /// Keeps the directory for debugging.
@@ -166,9 +164,10 @@ pub fn ctl(directory: &Path, verb: &str, id: u16) -> Result<(), String> {
     }
 }
 
-fn port(directory: &Path, id: u16) -> String {
+/// The client listener of a node, or the controller listener of node `number - COUNT`.
+fn address(directory: &Path, number: u16) -> String {
     let ports = fs::read_to_string(directory.join("ports")).unwrap_or_default();
-    ports.lines().nth(usize::from(id) - 1).unwrap_or_default().to_owned()
+    format!("127.0.0.1:{}", ports.lines().nth(usize::from(number) - 1).unwrap_or_default())
 }
 
 /// The process of a node, if it is running. A zombie does not count.
@@ -194,8 +193,9 @@ fn kafka_marker(directory: &Path, id: u16) -> PathBuf {
     directory.join(format!("{id}.kafka"))
 }
 
-fn voters(directory: &Path) -> String {
-    (1..=COUNT).map(|id| format!("{id}@127.0.0.1:{}", port(directory, COUNT + id))).collect::<Vec<_>>().join(",")
+/// The addresses of the controller listeners.
+fn peers(directory: &Path) -> Vec<String> {
+    (1..=COUNT).map(|id| address(directory, COUNT + id)).collect()
 }
 
 fn command(directory: &Path, id: u16) -> Result<Command, String> {
@@ -207,8 +207,8 @@ fn command(directory: &Path, id: u16) -> Result<Command, String> {
     if config(directory, id).exists() {
         return Ok(Serve::new().config(config(directory, id)).into_command());
     }
-    let [listen, peer_listen] = [id, COUNT + id].map(|number| format!("127.0.0.1:{}", port(directory, number)));
-    let serve = Serve::new().at(&listen, directory.join(id.to_string())).voter(id, &peer_listen, &voters(directory));
+    let serve =
+        Serve::new().at(&address(directory, id), directory.join(id.to_string())).voter(id.into(), &peers(directory));
     Ok(serve.set(fs::read_to_string(directory.join("settings")).unwrap_or_default().lines()).into_command())
 }
 
@@ -220,6 +220,6 @@ fn spawn(directory: &Path, id: u16) -> Result<(), String> {
 
 fn wait_until_open(directory: &Path, id: u16) -> Result<(), String> {
     let limit = if config(directory, id).exists() { MIXED_MAX } else { OPEN_MAX };
-    let address = format!("127.0.0.1:{}", port(directory, id));
+    let address = address(directory, id);
     poll(limit, || is_listening(&address).then_some(())).ok_or_else(|| format!("node {id} does not open its port"))
 }

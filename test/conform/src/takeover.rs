@@ -7,7 +7,7 @@ use crate::kafka::Kafka;
 use std::io::{BufRead, BufReader, Write};
 use std::process::Stdio;
 use std::time::{Duration, Instant};
-use vltava_process::{Process, Serve, stop_all, vltava};
+use vltava_process::{Cluster, Process, Serve, vltava};
 
 const SECURED: &[&str] =
     &["authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer", "super.users=User:ANONYMOUS"];
@@ -50,15 +50,13 @@ fn settings(kafka: &Kafka, node: usize) -> String {
 }
 
 /// Starts Vltava in place of each node.
-fn serve(kafka: &Kafka) -> Vec<Process> {
-    let start = |(node, _)| {
-        let log = kafka.directory.join(format!("{node}.log"));
-        Serve::new().config(settings(kafka, node)).spawn(log).expect("the binary starts")
-    };
-    let mut nodes: Vec<Process> = kafka.bootstrap.split(',').enumerate().map(start).collect();
-    for (node, address) in nodes.iter_mut().zip(kafka.bootstrap.split(',')) {
-        node.wait_listening(address, START_MAX).expect("the node starts");
+fn serve(kafka: &Kafka) -> Cluster {
+    let mut nodes = Cluster::default();
+    for (node, address) in kafka.bootstrap.split(',').enumerate() {
+        let serve = Serve::new().config(settings(kafka, node)).into_command();
+        nodes.spawn(node, address, serve, kafka.directory.join(format!("{node}.log"))).expect("the binary starts");
     }
+    nodes.wait_listening(START_MAX).expect("the nodes start");
     nodes
 }
 
@@ -106,14 +104,14 @@ pub fn migrate_and_roll_back(options: &Options) {
         }
     }
 
-    let nodes = serve(&kafka);
+    let mut nodes = serve(&kafka);
     same(&old, &run_java(&bootstrap, "java/Digest.java", &[]), "the contents changed in the takeover");
     step("taken over: the contents are unchanged");
     run_java(&bootstrap, "java/Fill.java", &["new", &records, &replicas]);
     let worked = run_java(&bootstrap, "java/Work.java", &[&options.seconds.to_string(), &replicas]);
     step(&format!("{} s of work: {}", options.seconds, worked.trim_end()));
     let new = run_java(&bootstrap, "java/Digest.java", &[]);
-    stop_all(nodes).expect("the nodes stop");
+    nodes.stop_all().expect("the nodes stop");
     for node in 0..count {
         let (is_well, printed) = takeover(&kafka, node, &["--back"]);
         assert!(is_well && printed.contains("ready for rollback. Start Kafka"), "{printed}");
@@ -146,10 +144,10 @@ pub fn migrate_live_groups(version: &str, jars: Option<&str>) {
     kafka.stop();
     let (is_ready, report) = takeover(&kafka, 0, &["--json"]);
     assert!(is_ready && report.contains(r#""newer_groups":["consumers","abandoned","queue","counter"]"#), "{report}");
-    let nodes = serve(&kafka);
-    assert!(round(), "the groups failed after the takeover; the broker logged:\n{}", nodes[0].output());
+    let mut nodes = serve(&kafka);
+    assert!(round(), "the groups failed after the takeover; the broker logged:\n{}", nodes.output(0));
 
-    stop_all(nodes).expect("the nodes stop");
+    nodes.stop_all().expect("the nodes stop");
     let (is_ready, report) = takeover(&kafka, 0, &["--back"]);
     assert!(is_ready && report.contains(&format!("Apache Kafka {version} or newer")), "{report}");
     kafka.again();

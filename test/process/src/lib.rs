@@ -1,19 +1,21 @@
 //! The process harness of the end-to-end tests: the `vltava` binary, ports, and child processes with their logs.
 //!
-//! A suite starts its nodes with [`Serve`], in a [`Scratch`] directory. Only a test of a command line as a user would type it,
-//! such as a drill, starts that line as a [`Process`] itself.
+//! A suite builds the command of a node with [`Serve`], and keeps its files in a [`Scratch`] directory. A single node or
+//! command is a [`Process`], and several nodes are a [`Cluster`].
 
 mod binary;
+mod cluster;
 mod ports;
 mod process;
 mod scratch;
 mod serve;
 
 pub use binary::{binary, build_directory, vltava, without_settings};
+pub use cluster::Cluster;
 pub use ports::{HTTP_OFFSET, PortRange, REGISTRY_OFFSET, free_address, free_port, is_listening};
 pub use process::{DEADLINE, Error, Process, READY, poll, signal, stop_all, tail};
 pub use scratch::Scratch;
-pub use serve::Serve;
+pub use serve::{Serve, voter_list};
 
 /// Makes `cargo xtask test` count the current test as skipped, because this machine cannot run all of it.
 pub fn skip(reason: &str) {

@@ -216,7 +216,7 @@ pub fn tail(text: &str) -> String {
 }
 
 /// A message, usually with the end of a log. `Debug` does not escape it, so that `expect` prints readable lines.
-pub struct Error(String);
+pub struct Error(pub(crate) String);
 
 impl fmt::Display for Error {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

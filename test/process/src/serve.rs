@@ -34,9 +34,9 @@ impl Serve {
         self.args(["--listen", listen, "--data-dir"]).args([data_dir])
     }
 
-    /// Makes the node one of `voters`, which is a list of `ID@HOST:PORT`.
-    pub fn voter(self, id: impl ToString, peer_listen: &str, voters: &str) -> Serve {
-        self.args(["--node-id", &id.to_string(), "--peer-listen", peer_listen, "--voters", voters])
+    /// Makes the node one of the voters 1, 2 and so on, which reach each other at `peers`.
+    pub fn voter(self, id: usize, peers: &[String]) -> Serve {
+        self.args(["--node-id", &id.to_string(), "--peer-listen", &peers[id - 1], "--voters", &voter_list(peers)])
     }
 
     /// Each setting is `NAME=VALUE`.
@@ -73,9 +73,15 @@ impl Serve {
         process.output()
     }
 
-    /// For a suite that runs Kafka's nodes in the same way, or needs more control over the process.
+    /// For a [`Cluster`](crate::Cluster), or a suite that needs more control over the process.
     #[must_use]
     pub fn into_command(self) -> Command {
         self.0
     }
+}
+
+/// `1@HOST:PORT,2@HOST:PORT` and so on, for `--voters` and `controller.quorum.voters`.
+#[must_use]
+pub fn voter_list(peers: &[String]) -> String {
+    Vec::from_iter((1..).zip(peers).map(|(id, peer)| format!("{id}@{peer}"))).join(",")
 }

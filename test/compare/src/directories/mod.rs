@@ -10,9 +10,9 @@ macro_rules! message {
 mod admin;
 mod background;
 mod client;
-mod cluster;
 mod files;
 mod group;
+mod launcher;
 mod layout;
 mod observe;
 mod observe_log;
@@ -23,7 +23,7 @@ mod view;
 mod workload;
 
 use crate::random::Dice;
-use cluster::Programs;
+use launcher::Programs;
 use layout::Layout;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};

@@ -1,8 +1,8 @@
 //! One seed: Kafka, Vltava and Kafka again extend a history, and after each round both open copies of the result.
 
 use super::client::Client;
-use super::cluster::{Broker, Cluster, Programs, Stop};
 use super::files::{self, Coverage};
+use super::launcher::{Broker, Launcher, Programs, Stop};
 use super::layout::Layout;
 use super::view::View;
 use super::workload::Workload;
@@ -34,7 +34,7 @@ struct Reference {
 struct Scenario<'a> {
     layout: &'a Layout,
     directory: &'a Path,
-    cluster: Cluster<'a>,
+    launcher: Launcher<'a>,
     client: Client<'a>,
     dice: Dice,
     accepted: Vec<Accepted>,
@@ -52,7 +52,7 @@ pub fn run(programs: &Programs, layout: &Layout, directory: &Path, dice: Dice) -
     let mut scenario = Scenario {
         layout,
         directory,
-        cluster: Cluster::new(programs, layout, directory),
+        launcher: Launcher::new(programs, layout, directory),
         client: Client::new(layout),
         dice,
         accepted: differences::accepted()?,
@@ -65,8 +65,8 @@ pub fn run(programs: &Programs, layout: &Layout, directory: &Path, dice: Dice) -
     // A response that lacks the requested entry panics. That fails this seed only.
     let result = catch_unwind(AssertUnwindSafe(|| scenario.rounds()));
     if let Err(error) = result.unwrap_or_else(|_| Err("panicked; see standard error".to_owned())) {
-        scenario.outcome.report.push(format!("start {:02}, {}: {error}", scenario.cluster.starts, scenario.phase));
-        scenario.outcome.report.extend(scenario.cluster.crash());
+        scenario.outcome.report.push(format!("start {:02}, {}: {error}", scenario.launcher.starts, scenario.phase));
+        scenario.outcome.report.extend(scenario.launcher.crash());
     }
     Ok(scenario.outcome)
 }
@@ -76,7 +76,7 @@ impl Scenario<'_> {
         let rounds =
             [(Broker::Kafka, Broker::Vltava), (Broker::Vltava, Broker::Kafka), (Broker::Kafka, Broker::Vltava)];
         let rounds = rounds.map(|(writer, successor)| (writer, self.any_stop(), successor));
-        self.cluster.format()?;
+        self.launcher.format()?;
         self.start(Broker::Kafka, "creates the cluster")?;
         let mut workload = Workload::start(&mut self.client, &mut self.dice)?;
         let mut original_cluster = None;
@@ -96,14 +96,14 @@ impl Scenario<'_> {
                 let cluster = reference.opened.filtered(|name| name.starts_with("cluster "));
                 self.compare("cluster", original_cluster.get_or_insert_with(|| cluster.clone()), &cluster)?;
             }
-            self.cluster.stop(Stop::Kill)?;
+            self.launcher.stop(Stop::Kill)?;
 
             files::copy(&copy, &self.layout.data)?;
             self.take_over(successor, &opens, &reference.opened)?;
             let resumed = workload.resume(&mut self.client, resume_seed)?;
             self.compare("resumed", &reference.resumed, &resumed)?;
         }
-        self.cluster.stop(Stop::Clean)
+        self.launcher.stop(Stop::Clean)
     }
 
     fn any_stop(&mut self) -> Stop {
@@ -113,7 +113,7 @@ impl Scenario<'_> {
     fn start(&mut self, broker: Broker, purpose: &str) -> Result<()> {
         self.phase = format!("{broker:?} {purpose}");
         self.running = broker;
-        self.cluster.start(broker)?;
+        self.launcher.start(broker)?;
         self.client = Client::new(self.layout);
         self.client.wait_until_ready()
     }
@@ -127,7 +127,7 @@ impl Scenario<'_> {
         }
         workload.write_tail(&mut self.client, &mut self.dice)?;
         let view = (writer == Broker::Vltava).then(|| self.observe(None)).transpose()?;
-        self.cluster.stop(stop)?;
+        self.launcher.stop(stop)?;
         self.outcome.coverage.add(self.layout);
         Ok(view)
     }
@@ -143,7 +143,7 @@ impl Scenario<'_> {
     /// Starts `successor` on the other broker's directories. Vltava then restarts twice, once as after a reboot.
     fn take_over(&mut self, successor: Broker, opens: &str, expected: &View) -> Result<()> {
         self.phase = format!("`vltava takeover` before {successor:?} {opens}");
-        self.cluster.hand_over(successor)?;
+        self.launcher.hand_over(successor)?;
         self.start(successor, opens)?;
         self.expect(expected)?;
         if successor == Broker::Kafka {
@@ -151,7 +151,7 @@ impl Scenario<'_> {
         }
         for reboots in self.dice.pick(&[[false, true], [true, false]]) {
             let stop = self.any_stop();
-            self.cluster.stop(stop)?;
+            self.launcher.stop(stop)?;
             if reboots {
                 files::simulate_reboot(self.layout)?;
             }
@@ -199,7 +199,7 @@ impl Scenario<'_> {
         if differences.is_empty() {
             return Ok(());
         }
-        let start = self.cluster.starts;
+        let start = self.launcher.starts;
         self.outcome.report.push(format!("start {start:02}, {}: the {what} view differs", self.phase));
         self.outcome.report.extend(differences.iter().map(|line| format!("  {line}")));
         files::write(&self.directory.join(format!("{start:02}-{what}.expected")), expected.to_string())?;

@@ -4,11 +4,10 @@
 //! The test re-executes itself in private network, mount and PID namespaces, so it leaves nothing behind however it
 //! exits. The outer process only holds a pipe; when that closes, for example on Ctrl-C, the inner process exits too.
 
-mod cluster;
 mod fault;
 pub(crate) mod load;
 mod net;
-mod node;
+mod nodes;
 pub mod pauses;
 pub(crate) mod replicas;
 pub(crate) mod timing;
@@ -17,12 +16,11 @@ use crate::foreign;
 use crate::history::{Counts, History};
 use crate::mixed::Release;
 use crate::registrations::Registrations;
-use cluster::Cluster;
 use fault::Fault;
 pub use load::DEFAULT_RATE;
 use load::{Load, PARTITIONS, TOPIC};
-use net::End;
-use node::Product;
+use net::{End, Net};
+use nodes::{NamespacedNodes, Product};
 use std::fs;
 use std::io::{Read, stdin};
 use std::os::unix::fs::MetadataExt;
@@ -146,12 +144,13 @@ fn watch_outer(directory: &Path, clean_up: fn()) {
 }
 
 fn go(options: &Options, directory: &Path, findings: &mut Vec<String>) -> Result<(), String> {
-    let mut cluster = Cluster::start(options.nodes, &options.product()?, directory)?;
+    let product = options.product()?;
+    let mut cluster = NamespacedNodes::start(Net::new(options.nodes)?, options.nodes, &product, directory)?;
     if let Some(count) = options.migrated {
         cluster.replace(count, &options.vltava())?;
         println!("{count} of the {} Kafka nodes now run Vltava", options.nodes);
     }
-    let mut load = Load::start(cluster.bootstrap(), options.nodes, options.rate, directory, |program| {
+    let mut load = Load::start(cluster.processes.bootstrap(), options.nodes, options.rate, directory, |program| {
         End::Clients.command(program)
     })?;
     // No fault cuts this process off, so it also reaches a node that the others have lost.
@@ -191,7 +190,7 @@ fn go(options: &Options, directory: &Path, findings: &mut Vec<String>) -> Result
 }
 
 /// Injects faults one at a time until the time is up, then heals them if possible.
-fn faults(options: &Options, cluster: &mut Cluster, load: &mut Load) -> (Vec<Window>, Result<(), String>) {
+fn faults(options: &Options, cluster: &mut NamespacedNodes, load: &mut Load) -> (Vec<Window>, Result<(), String>) {
     let mut rng = Rng::new(options.seed);
     let start = Instant::now();
     let mut windows: Vec<Window> = Vec::new();
@@ -213,18 +212,18 @@ fn faults(options: &Options, cluster: &mut Cluster, load: &mut Load) -> (Vec<Win
     (windows, Ok(()))
 }
 
-fn strike(fault: &Fault, cluster: &mut Cluster, load: &mut Load, rng: &mut Rng) -> Result<(), String> {
+fn strike(fault: &Fault, cluster: &mut NamespacedNodes, load: &mut Load, rng: &mut Rng) -> Result<(), String> {
     let start = Instant::now();
     let struck = cluster.strike(fault);
     // A client joins and leaves during the fault.
-    let churned = if rng.one_in(3) { load.churn(rng, !fault.takes_majority(cluster.count())) } else { Ok(()) };
+    let churned = if rng.one_in(3) { load.churn(rng, !fault.takes_majority(cluster.count)) } else { Ok(()) };
     thread::sleep(fault.lasts.saturating_sub(start.elapsed()));
     cluster.heal(fault)?;
     struck.and(churned).and_then(|()| cluster.check()).and_then(|()| load.check())
 }
 
 /// Checks that all replicas are identical.
-fn compare(cluster: &Cluster) -> Vec<String> {
+fn compare(cluster: &NamespacedNodes) -> Vec<String> {
     let mut bytes = 0;
     let mut differences = Vec::new();
     for partition in 0..PARTITIONS {

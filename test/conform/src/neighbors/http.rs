@@ -1,6 +1,6 @@
 //! Minimal HTTP requests, and the monitoring that runs beside every load: Prometheus and an open console page.
 
-use super::cluster::Node;
+use super::brokers::Node;
 use crate::drills::Outcome;
 use http_body_util::{BodyExt, Full};
 use hyper::Request;

@@ -1,6 +1,6 @@
 //! Measures the brokers' peak memory: their RSS plus the kernel's buffers of their clients' sockets, which cgroup v2 charges.
 
-use super::cluster::{BUDGET_BYTES, Cluster, Node};
+use super::brokers::{BUDGET_BYTES, Brokers, Node};
 use crate::drills::{Outcome, ensure};
 use std::fmt;
 use std::process::Command;
@@ -33,7 +33,7 @@ impl fmt::Display for Peak {
 
 /// Returns each broker's peak during `work`, and all failures. It cancels the work when a broker dies or exceeds the
 /// budget, because without a cgroup nothing else would stop the growth.
-pub async fn watch(cluster: &mut Cluster, work: impl Future<Output = Outcome>) -> (Vec<Peak>, Vec<String>) {
+pub async fn watch(cluster: &mut Brokers, work: impl Future<Output = Outcome>) -> (Vec<Peak>, Vec<String>) {
     let mut peaks = vec![Peak::default(); cluster.nodes.len()];
     let outcome = tokio::select! {
         outcome = work => outcome,
@@ -46,7 +46,7 @@ pub async fn watch(cluster: &mut Cluster, work: impl Future<Output = Outcome>) -
 }
 
 /// The kernel keeps no peak for sockets, and that of a killed broker is gone with it.
-async fn sample_until_failure(cluster: &mut Cluster, peaks: &mut [Peak]) -> Outcome {
+async fn sample_until_failure(cluster: &mut Brokers, peaks: &mut [Peak]) -> Outcome {
     for sample in (0..SAMPLES_PER_LISTING).cycle() {
         for (index, (peak, node)) in peaks.iter_mut().zip(&cluster.nodes).enumerate() {
             peak.raise(node, if sample == index { socket_bytes(node).await? } else { 0 });
@@ -59,7 +59,7 @@ async fn sample_until_failure(cluster: &mut Cluster, peaks: &mut [Peak]) -> Outc
     Ok(())
 }
 
-fn failures(cluster: &mut Cluster, peaks: &[Peak]) -> Vec<String> {
+fn failures(cluster: &mut Brokers, peaks: &[Peak]) -> Vec<String> {
     let mut failures = cluster.deaths();
     if !cluster.is_kafka() && peaks.iter().any(|peak| peak.total_bytes > BUDGET_BYTES) {
         failures.push("memory above the budget".to_owned());

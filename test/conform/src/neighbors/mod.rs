@@ -1,8 +1,8 @@
 //! Checks that brokers stay within their memory budget, serve legitimate heavy users, and protect a well-behaved client
 //! from badly behaved ones.
 
+mod brokers;
 mod cgroup;
-mod cluster;
 mod connection;
 mod http;
 mod memory;
@@ -18,7 +18,7 @@ mod trial;
 mod usage;
 
 use crate::drills::{Outcome, ensure};
-use cluster::Cluster;
+use brokers::Brokers;
 use offenders::{Offender, Offense};
 use options::{Options, USAGE};
 use report::{HEADER, Report};
@@ -49,7 +49,7 @@ fn run_loads(options: &Options) -> Outcome {
     let selections: Vec<&[&Offender]> = singles.chain(options.together.then_some(&options.offenders[..])).collect();
     let (mut runs, mut failed) = (0, 0);
     // Returns whether the run has passed.
-    let mut print = |cluster: &mut Cluster, mut report: Report| {
+    let mut print = |cluster: &mut Brokers, mut report: Report| {
         if runs == 0 {
             println!("{}\n\n{HEADER}", cluster.limit());
         }
@@ -64,13 +64,13 @@ fn run_loads(options: &Options) -> Outcome {
     };
     for shards in options.shards.iter().copied() {
         for scenario in &options.scenarios {
-            let mut cluster = Cluster::start_single(options, shards)?;
+            let mut cluster = Brokers::start_single(options, shards)?;
             let report = scenario.run(&mut cluster, shards)?;
             print(&mut cluster, report);
         }
         let mut reusable = None;
         for (selection, scale) in selections.iter().flat_map(|it| options.scales.iter().map(move |scale| (it, scale))) {
-            let mut cluster = reusable.take().map_or_else(|| Cluster::start(options, shards, &[]), Ok)?;
+            let mut cluster = reusable.take().map_or_else(|| Brokers::start(options, shards, &[]), Ok)?;
             let mut offense = Offense::new(selection, *scale, descriptors, options.duration);
             let report = Report { name: offense.name(), size: offense.size(), shards, ..Report::default() };
             let report = trial::run(&mut cluster, &mut offense, report)?;

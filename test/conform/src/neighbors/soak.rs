@@ -1,6 +1,6 @@
 //! Light load in which everything that clients create also expires, so that memory and descriptors must level off.
 
-use super::cluster::Cluster;
+use super::brokers::Brokers;
 use super::connection::{Connection, batch, frame, now, produce};
 use super::http;
 use super::offenders::Tally;
@@ -54,7 +54,7 @@ const CHURN: [(&str, u64, Step); 7] = [
 
 pub fn run(options: &Options, duration: Duration) -> Outcome {
     let shards = options.shards[0];
-    let mut cluster = Cluster::start(options, shards, &SETTINGS)?;
+    let mut cluster = Brokers::start(options, shards, &SETTINGS)?;
     println!("{}\n\n| Seconds | Anonymous RSS, MiB | Descriptors |\n|---|---|---|", cluster.limit());
     let size = format!("{} minutes", duration.as_secs() / 60);
     let mut soak = Soak { duration, site: None, tally: Tally::default() };

@@ -1,6 +1,6 @@
 //! Counts the elections and ISR changes between two points in time.
 
-use super::cluster::Node;
+use super::brokers::Node;
 use super::http;
 use crate::drills::Outcome;
 use std::collections::BTreeMap;

@@ -1,6 +1,6 @@
 //! One run: some load beside the neighbor and the monitoring, while the brokers are measured.
 
-use super::cluster::{Cluster, Node};
+use super::brokers::{Brokers, Node};
 use super::neighbor::Neighbor;
 use super::offenders::Tally;
 use super::report::Report;
@@ -39,7 +39,7 @@ pub struct Site {
 }
 
 /// Fills in the measurements of `report`. All connections of the load are closed when it returns.
-pub fn run(cluster: &mut Cluster, load: &mut impl Load, mut report: Report) -> Outcome<Report> {
+pub fn run(cluster: &mut Brokers, load: &mut impl Load, mut report: Report) -> Outcome<Report> {
     let (nodes, bootstrap) = (cluster.nodes.clone(), cluster.bootstrap());
     nodes.iter().try_for_each(|node| node.usage.reset_peak())?;
     let work = memory::watch(cluster, measure(bootstrap, &nodes, load, &mut report));

@@ -12,23 +12,24 @@ use vltava_process::{DEADLINE, REGISTRY_OFFSET, poll};
 
 const TOPIC: &str = "_schemas";
 
-struct Cluster {
+/// The schema registries of three nodes.
+struct Registries {
     nodes: Nodes,
-    registries: Vec<SocketAddr>,
+    addresses: Vec<SocketAddr>,
 }
 
-impl Cluster {
-    fn start(settings: &[&str]) -> Cluster {
+impl Registries {
+    fn start(settings: &[&str]) -> Registries {
         let nodes = Nodes::start(settings).expect("the nodes start");
         let brokers = Vec::from_iter(nodes.bootstrap().split(',').flat_map(str::parse::<SocketAddr>));
-        let registries =
+        let addresses =
             brokers.iter().map(|broker| SocketAddr::new(broker.ip(), broker.port() + REGISTRY_OFFSET)).collect();
         poll(DEADLINE, || nodes.wait_in_sync().ok()).expect("the cluster forms");
-        Cluster { nodes, registries }
+        Registries { nodes, addresses }
     }
 
     fn call(&self, node: usize, method: &str, path: &str, body: &Value) -> Value {
-        let attempt = || call(self.registries[node], method, path, body).ok().filter(|(status, _)| *status < 500);
+        let attempt = || call(self.addresses[node], method, path, body).ok().filter(|(status, _)| *status < 500);
         poll(DEADLINE, attempt).expect("the registry responds").1
     }
 
@@ -72,8 +73,8 @@ impl Cluster {
 #[test]
 #[ignore = "takes half a minute; `cargo xtask chaos` adds network faults"]
 fn every_confirmed_id_survives_kills_and_pauses() {
-    let cluster = Cluster::start(&[]);
-    let load = Registrations::start(&cluster.registries, 1, Duration::ZERO).expect("the load starts");
+    let cluster = Registries::start(&[]);
+    let load = Registrations::start(&cluster.addresses, 1, Duration::ZERO).expect("the load starts");
     for (fault, remedy) in [("kill", "start"), ("pause", "resume")] {
         sleep(Duration::from_secs(2));
         let topic =
@@ -90,7 +91,7 @@ fn every_confirmed_id_survives_kills_and_pauses() {
 
 #[test]
 fn the_topic_is_created_by_the_first_change_and_writers_stay_fenced_when_their_producer_expires() {
-    let cluster = Cluster::start(&["producer.id.expiration.ms=300", "producer.id.expiration.check.interval.ms=100"]);
+    let cluster = Registries::start(&["producer.id.expiration.ms=300", "producer.id.expiration.check.interval.ms=100"]);
     assert_eq!(cluster.call(0, "GET", "/subjects", &Value::Null), json!([]));
     assert_eq!(cluster.call(1, "GET", "/schemas/ids/1", &Value::Null)["error_code"], 40403);
     assert_eq!(cluster.register(2, "a", "nonsense")["error_code"], 42201);
@@ -114,7 +115,7 @@ fn the_topic_is_created_by_the_first_change_and_writers_stay_fenced_when_their_p
 
 #[test]
 fn another_registrys_topic_is_served_and_continued_once_that_registry_is_quiet() {
-    let cluster = Cluster::start(&["vltava.internal.topics.deletion.protection=false"]);
+    let cluster = Registries::start(&["vltava.internal.topics.deletion.protection=false"]);
     let is_refused = |because: &str| {
         let response = cluster.register(1, "new", "long");
         assert!(response["error_code"] == 42205 && response["message"].to_string().contains(because), "{response}");
@@ -134,7 +135,7 @@ fn another_registrys_topic_is_served_and_continued_once_that_registry_is_quiet()
 
 #[test]
 fn the_topic_gains_replicas_and_a_damaged_leader_is_repaired() {
-    let cluster = Cluster::start(&[]);
+    let cluster = Registries::start(&[]);
     cluster.create_topic("compact");
     assert_eq!(cluster.register(0, "a", "boolean")["id"], 1);
     let leader_once_replicated = async |client: Client| {
@@ -161,7 +162,7 @@ fn the_topic_gains_replicas_and_a_damaged_leader_is_repaired() {
 #[ignore = "a benchmark"]
 fn registry_speed() {
     const SCHEMAS: u32 = 100_000;
-    let cluster = Cluster::start(&[]);
+    let cluster = Registries::start(&[]);
     cluster.create_topic("compact");
     cluster.write_as_other_registry(1..=SCHEMAS, None);
     let look_up = |node: usize, id: u32| {

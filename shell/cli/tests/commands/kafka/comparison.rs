@@ -98,7 +98,7 @@ fn regex(pattern: &str) -> Regex {
 /// Only Kafka's tools can rewrite Kafka's part of a case.
 fn compare(name: &str, mut jvm: Option<&mut Jvm>) -> String {
     let (mut steps, is_update) = (parse(&read(name)), std::env::var_os("UPDATE_EXPECT").is_some());
-    let (mut cluster, mut mismatches) = (Cluster::start(&steps), String::new());
+    let (mut cluster, mut mismatches) = (ScriptRunner::start(&steps), String::new());
     for step in &mut steps {
         if let Some(directive) = step.line.strip_prefix("@ ") {
             cluster.set_up(directive);
@@ -189,7 +189,8 @@ sasl.mechanism=PLAIN
 sasl.jaas.config=org.apache.kafka.common.security.plain.PlainLoginModule required username="USER" password="secret";
 "#;
 
-struct Cluster {
+/// Runs the directives and commands of one script on a fresh cluster.
+struct ScriptRunner {
     world: World,
     runtime: tokio::runtime::Runtime,
     observer: Observer,
@@ -201,8 +202,8 @@ struct Cluster {
     producers: Vec<Producer>,
 }
 
-impl Cluster {
-    fn start(steps: &[Step]) -> Cluster {
+impl ScriptRunner {
+    fn start(steps: &[Step]) -> ScriptRunner {
         let file = |(id, settings): (usize, &str)| {
             let own = if id == 1 { FIRST_NODE.to_owned() } else { format!("listeners=PLAINTEXT://127.0.0.1:PORT{id}") };
             format!("{NODE}node.id={id}\n{own}{}\n", settings.replace(' ', "\n"))
@@ -215,7 +216,7 @@ impl Cluster {
         }
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("it can be built");
         let observer = Observer::new(runtime.block_on(Client::connect(world.bootstrap())).expect("the broker is up"));
-        Cluster {
+        ScriptRunner {
             world,
             runtime,
             observer,
@@ -380,7 +381,7 @@ impl Cluster {
     }
 }
 
-impl Drop for Cluster {
+impl Drop for ScriptRunner {
     fn drop(&mut self) {
         self.streams_members.clear();
         for member in &mut self.members {

@@ -12,21 +12,19 @@ mod restored;
 mod settings;
 mod vanished_directories;
 
-use std::collections::BTreeMap;
 use std::fs;
 use std::io::{Read, Write};
 use std::net::{TcpListener, TcpStream};
 use std::process::Command;
 use std::time::{Duration, Instant};
-use vltava_process::{Process, Scratch, Serve, free_port, vltava};
+use vltava_process::{DEADLINE, Scratch, Serve, free_port, vltava};
 
 const RECORDS: usize = 500;
 
 struct Cluster {
-    /// The client and HTTP port of each node.
+    /// The client ports of nodes 1 to 3, then their HTTP ports.
     ports: Vec<u16>,
-    /// The last process of each node, which may have exited.
-    processes: BTreeMap<usize, Process>,
+    processes: vltava_process::Cluster,
     root: Scratch,
 }
 
@@ -34,7 +32,7 @@ impl Cluster {
     fn new() -> Cluster {
         let ports: Vec<u16> = (0..6).map(|_| free_port()).collect();
         let root = Scratch::new(env!("CARGO_TARGET_TMPDIR"), "quorum");
-        Cluster { root, ports, processes: BTreeMap::new() }
+        Cluster { root, ports, processes: vltava_process::Cluster::default() }
     }
 
     /// Three voters with a replicated topic, which one survivor can serve alone.
@@ -70,11 +68,8 @@ impl Cluster {
     }
 
     fn spawn(&mut self, node: usize, flags: &str) {
-        let process = Serve::through(self.command(""))
-            .args(flags.split_whitespace())
-            .spawn(self.root.join(format!("{node}.log")))
-            .unwrap();
-        self.processes.insert(node, process);
+        let serve = Serve::through(self.command("")).args(flags.split_whitespace()).into_command();
+        self.processes.spawn(node, self.address(node), serve, self.root.join(format!("{node}.log"))).unwrap();
     }
 
     fn start_all(&mut self) {
@@ -83,7 +78,7 @@ impl Cluster {
     }
 
     fn kill(&mut self, node: usize) {
-        self.processes.entry(node).and_modify(Process::kill);
+        self.processes.kill(node);
     }
 
     fn wipe(&mut self, node: usize) {
@@ -92,7 +87,7 @@ impl Cluster {
     }
 
     fn log(&self, node: usize) -> String {
-        self.processes.get(&node).map(Process::output).unwrap_or_default()
+        self.processes.output(node)
     }
 
     fn run(&self, node: usize, line: &str) -> Result<String, String> {
@@ -130,7 +125,7 @@ impl Cluster {
         page
     }
 
-    /// Twice, because the first nodes may be asked before they have noticed a change.
+    /// Checks each node twice, because the first ones may be checked before they have noticed a change.
     #[track_caller]
     fn await_health(&self) {
         self.until(|| (1..=3).chain(1..=3).all(|node| self.health(node).ends_with("healthy\n")));
@@ -140,7 +135,7 @@ impl Cluster {
     #[track_caller]
     fn await_refusal(&mut self, node: usize, error: &str) {
         self.until(|| self.log(node).contains(error));
-        assert!(!self.processes.get_mut(&node).unwrap().wait().unwrap().success());
+        assert!(!self.processes.wait_exit(node, DEADLINE).unwrap().success());
         assert!(!self.log(node).contains("is ready"));
     }
 

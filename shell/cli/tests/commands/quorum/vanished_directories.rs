@@ -53,7 +53,7 @@ fn an_unmounted_directory_goes_offline_without_a_request() {
     assert!(unmounted.elapsed() < Duration::from_secs(30), "only the next checkpoint noticed it");
     assert!(cluster.log(1).contains("was removed, unmounted or replaced"));
     assert_eq!(errors(&cluster), [false, true]);
-    cluster.processes.get_mut(&1).unwrap().stop(vltava_process::DEADLINE).unwrap();
+    cluster.processes.process(1).unwrap().stop(vltava_process::DEADLINE).unwrap();
     assert_eq!(fs::read_dir(cluster.root.join("extra")).unwrap().count(), 0);
 }
 
@@ -84,7 +84,7 @@ fn offline_partitions_halt_a_rolling_restart_even_if_the_caller_may_not_describe
 fn a_node_stops_when_its_metadata_directory_vanishes() {
     let mut cluster = start();
     unmount(&cluster, "1");
-    assert!(!cluster.processes.get_mut(&1).unwrap().wait().unwrap().success());
+    assert!(!cluster.processes.wait_exit(1, vltava_process::DEADLINE).unwrap().success());
     assert!(cluster.log(1).contains("was removed, unmounted or replaced"), "{}", cluster.log(1));
     assert_eq!(fs::read_dir(cluster.root.join("1")).unwrap().count(), 0);
 }

@@ -7,9 +7,8 @@ mod table;
 mod trial;
 mod writers;
 
-use super::cluster::Cluster;
 use super::net::Net;
-use super::node::Product;
+use super::nodes::{NamespacedNodes, Product};
 use super::{isolate, now, require_tools, watch_outer};
 use crate::drills::Outcome;
 use crate::foreign;
@@ -93,7 +92,7 @@ fn measure(options: &Options, system: Implementation, net: Net, directory: &Path
     // Declared first, so that they are unmounted after the nodes have ended.
     let disks = (1..=NODES).map(|number| Disk::mount(&directory.join(format!("n{number}"))));
     let disks = disks.collect::<Outcome<Vec<_>>>()?;
-    let cluster = Cluster::start_in(net, NODES, &options.product(system)?, directory)?;
+    let cluster = NamespacedNodes::start(net, NODES, &options.product(system)?, directory)?;
     let mut testbed = Testbed::start(system, cluster, &disks)?;
     for fault in options.faults.iter().copied() {
         for is_controller in [false, true] {

@@ -1,7 +1,7 @@
 //! Makes one node sick, observes the writers until they are steady, and restores the cluster.
 
-use super::super::cluster::Cluster;
 use super::super::fault::{Fault, How};
+use super::super::nodes::NamespacedNodes;
 use super::disk::Disk;
 use super::table::{Pause, Pauses, Trial};
 use super::writers::{Writer, Writers, partitions};
@@ -71,12 +71,12 @@ impl Sickness {
 pub struct Testbed<'a> {
     system: Implementation,
     writers: Writers,
-    cluster: Cluster,
+    cluster: NamespacedNodes,
     disks: &'a [Disk],
 }
 
 impl<'a> Testbed<'a> {
-    pub fn start(system: Implementation, cluster: Cluster, disks: &'a [Disk]) -> Outcome<Testbed<'a>> {
+    pub fn start(system: Implementation, cluster: NamespacedNodes, disks: &'a [Disk]) -> Outcome<Testbed<'a>> {
         let replicas = |first| partitions().map(|step| NodeId((first + step) % partitions().end + 1)).collect();
         let topic = NewTopic {
             name: TOPIC.into(),
@@ -91,7 +91,7 @@ impl<'a> Testbed<'a> {
                 Ok(client.topic(TOPIC).await.map_err(|error| created.err().unwrap_or(error))?.id)
             })
         })?;
-        Ok(Testbed { system, writers: Writers::start(&cluster.bootstrap(), topic_id)?, cluster, disks })
+        Ok(Testbed { system, writers: Writers::start(&cluster.processes.bootstrap(), topic_id)?, cluster, disks })
     }
 
     pub fn run(&mut self, sickness: Sickness, is_controller: bool, limit: Duration) -> Outcome<Trial> {
@@ -140,7 +140,7 @@ impl<'a> Testbed<'a> {
                 && is_paused != (start.elapsed().as_millis() % SLOW_CYCLE_MS < SLOW_PAUSED_MS)
             {
                 is_paused = !is_paused;
-                self.cluster.node(node).signal(if is_paused { "STOP" } else { "CONT" })?;
+                self.cluster.processes.signal(node, if is_paused { "STOP" } else { "CONT" })?;
             }
             thread::sleep(TICK);
         }
@@ -210,9 +210,9 @@ fn gaps(start: Instant, times: &[Instant], end: Instant) -> impl Iterator<Item =
     [start].into_iter().chain(times.clone()).zip(times.chain([end]))
 }
 
-fn query<T>(cluster: &Cluster, requests: impl AsyncFnOnce(&Client) -> Outcome<T>) -> Outcome<T> {
+fn query<T>(cluster: &NamespacedNodes, requests: impl AsyncFnOnce(&Client) -> Outcome<T>) -> Outcome<T> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-    let requests = async { requests(&Client::connect(&cluster.bootstrap()).await?).await };
+    let requests = async { requests(&Client::connect(&cluster.processes.bootstrap()).await?).await };
     runtime.block_on(async { tokio::time::timeout(QUERY_TIMEOUT, requests).await })?
 }
 

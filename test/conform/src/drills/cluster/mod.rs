@@ -37,7 +37,6 @@ pub struct Node {
     pub is_broker: bool,
     /// The client port, as the manual writes it.
     port: u16,
-    process: Option<Process>,
 }
 
 impl Node {
@@ -48,7 +47,9 @@ impl Node {
 }
 
 pub struct Cluster {
+    /// How each node starts. Stop a node before removing it.
     pub nodes: BTreeMap<u16, Node>,
+    pub processes: vltava_process::Cluster<u16>,
     /// Lines of `key=value`, passed in the environment to nodes that have no `--config`.
     pub settings: String,
     /// The properties file of all clients, once the cluster requires authentication.
@@ -73,6 +74,7 @@ impl Cluster {
     pub fn new(site: Rc<Site>) -> Cluster {
         Cluster {
             nodes: BTreeMap::new(),
+            processes: vltava_process::Cluster::default(),
             settings: SETTINGS.to_owned(),
             client_config: None,
             has_all_features: true,
@@ -97,9 +99,8 @@ impl Cluster {
     pub fn define(&mut self, id: u16, command: &str) {
         let listen = command.split_once("--listen ").and_then(|(_, rest)| rest.split([':', ' ']).nth(1)?.parse().ok());
         let port = listen.unwrap_or(manual::port(id));
-        let process = self.nodes.remove(&id).and_then(|node| node.process);
         let binary = self.site.binary.clone();
-        self.nodes.insert(id, Node { command: command.to_owned(), binary, is_broker: true, port, process });
+        self.nodes.insert(id, Node { command: command.to_owned(), binary, is_broker: true, port });
     }
 
     pub fn node(&mut self, id: u16) -> Outcome<&mut Node> {
@@ -114,17 +115,16 @@ impl Cluster {
 
     /// Starts a node with its usual command. Does not wait for it.
     pub fn start(&mut self, id: u16) -> Outcome {
-        ensure(self.node(id)?.process.is_none(), format!("node {id} is already running"))?;
-        let node = &self.nodes[&id];
-        let mut shell = self.shell(&format!("exec {}", node.command), &node.binary, node.port)?;
+        ensure(!self.running().contains(&id), format!("node {id} is already running"))?;
+        let node = self.nodes.get(&id).ok_or_else(|| format!("there is no node {id}"))?;
+        let shell = self.shell(&format!("exec {}", node.command), &node.binary, node.port)?;
         let log = self.site.directory.join(format!("node-{id}-{}.log", node.port));
-        self.node(id)?.process = Some(Process::spawn(&mut shell, log)?);
-        Ok(())
+        Ok(self.processes.spawn(id, self.site.localize(&format!("localhost:{}", node.port)), shell, log)?)
     }
 
     /// Starts the nodes that are down and waits until the cluster is healthy.
     pub fn start_all(&mut self) -> Outcome {
-        let down: Vec<u16> = self.nodes.iter().filter(|(_, node)| node.process.is_none()).map(|(id, _)| *id).collect();
+        let down: Vec<u16> = self.nodes.keys().copied().filter(|id| !self.running().contains(id)).collect();
         down.into_iter().try_for_each(|id| self.start(id))?;
         self.wait_healthy()
     }
@@ -132,15 +132,11 @@ impl Cluster {
     /// Sends SIGTERM to the nodes at once and waits for their clean exit.
     pub fn stop(&mut self, ids: &[u16]) -> Outcome {
         self.site.note(&format!("stop {ids:?}"));
-        self.check_alive()?;
-        for id in ids {
-            self.process(*id)?.signal("TERM")?;
-        }
-        for id in ids {
-            let status = self.process(*id)?.wait()?;
+        self.processes.check_running()?;
+        for (id, status) in self.processes.stop(ids)? {
             // A JVM reports the signal even after a clean shutdown.
             ensure(matches!(status.code(), Some(0 | 143)), format!("node {id} stopped with {status}"))?;
-            self.kill(*id)?;
+            self.check_ended(id)?;
         }
         Ok(())
     }
@@ -149,17 +145,22 @@ impl Cluster {
         self.stop(&self.running())
     }
 
-    /// `kill -9`.
+    /// `kill -9` of a running node.
     pub fn kill(&mut self, id: u16) -> Outcome {
-        let output = self.process(id)?.output();
-        self.node(id)?.process = None;
+        self.process(id)?;
+        self.processes.kill(id);
+        self.check_ended(id)
+    }
+
+    /// Notes in the transcript that a node is down, and fails if its run logged a fault.
+    fn check_ended(&self, id: u16) -> Outcome {
         self.site.note(&format!("node {id} is down"));
-        Ok(check_log(id, &output)?)
+        Ok(check_log(id, &self.processes.output(id))?)
     }
 
     /// Fails if a running node has logged a fault.
-    pub fn check_logs(&mut self) -> Outcome {
-        self.running().into_iter().try_for_each(|id| Ok(check_log(id, &self.process(id)?.output())?))
+    pub fn check_logs(&self) -> Outcome {
+        self.running().into_iter().try_for_each(|id| Ok(check_log(id, &self.processes.output(id))?))
     }
 
     /// Adds a line to the summary of the drill.
@@ -176,19 +177,12 @@ impl Cluster {
     }
 
     pub fn process(&mut self, id: u16) -> Outcome<&mut Process> {
-        Ok(self.node(id)?.process.as_mut().ok_or_else(|| format!("node {id} is not running"))?)
+        Ok(self.processes.process(id)?)
     }
 
     #[must_use]
     pub fn running(&self) -> Vec<u16> {
-        self.nodes.iter().filter(|(_, node)| node.process.is_some()).map(|(id, _)| *id).collect()
-    }
-
-    fn check_alive(&mut self) -> Outcome {
-        for id in self.running() {
-            self.process(id)?.check_running().map_err(|error| format!("node {id}: {error}"))?;
-        }
-        Ok(())
+        self.processes.running()
     }
 
     /// The command of the manual that contains `fragment`.

@@ -26,7 +26,7 @@ impl Cluster {
         self.site.note(&format!("waiting for {what}"));
         let (start, mut reported) = (Instant::now(), String::new());
         loop {
-            self.check_alive()?;
+            self.processes.check_running()?;
             let error = match check(self) {
                 Ok(value) => return Ok(value),
                 Err(error) => error.to_string(),

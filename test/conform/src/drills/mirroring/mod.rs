@@ -35,6 +35,7 @@ fn start_trio(active: &Cluster, environment: &str) -> Outcome<Cluster> {
 /// Starts the applications on the other cluster, which must have all their records, offsets and ACLs.
 fn move_applications(active: &mut Cluster, other: &mut Cluster) -> Outcome {
     swap(&mut active.nodes, &mut other.nodes);
+    swap(&mut active.processes, &mut other.processes);
     swap(&mut active.settings, &mut other.settings);
     swap(&mut active.client_config, &mut other.client_config);
     active.accept_changes(&NOT_COMPARED)?;

@@ -7,7 +7,7 @@ mod coordinators;
 mod requests;
 mod topics;
 
-use super::cluster::Cluster;
+use super::brokers::Brokers;
 use super::offenders::{Action, Context, Tally};
 use super::report::Report;
 use super::trial::{self, Load, Site};
@@ -65,7 +65,7 @@ pub static ALL: &[Scenario] = scenarios! {
 };
 
 impl Scenario {
-    pub fn run(&self, cluster: &mut Cluster, shards: Option<usize>) -> Outcome<Report> {
+    pub fn run(&self, cluster: &mut Brokers, shards: Option<usize>) -> Outcome<Report> {
         let size = format!("{} {}", self.size, self.unit);
         let report = Report { name: self.name.to_owned(), size, shards, ..Report::default() };
         let mut report = trial::run(cluster, &mut Run { scenario: self, context: None }, report)?;

@@ -1,9 +1,9 @@
 //! Third-party clients produce, evolve a schema and consume, each step through another node's schema registry.
 
-mod cluster;
+mod runner;
 
-use cluster::Cluster;
 use conform_suite::{case, foreign, home};
+use runner::CaseRunner;
 use std::process::Command;
 use std::time::Instant;
 
@@ -13,10 +13,10 @@ const GUIDE: &str = include_str!("../../../../../docs/schemas.md");
 #[ignore = "needs third-party clients"]
 fn clients_evolve_their_schemas() {
     let cases = cases().expect("the clients can be installed");
-    let (cluster, mut problems) = (Cluster::start("clients"), Vec::new());
+    let (runner, mut problems) = (CaseRunner::start("clients"), Vec::new());
     for (topic, case) in cases {
         let start = Instant::now();
-        problems.extend(cluster.run(topic, case).err());
+        problems.extend(runner.run(topic, case).err());
         println!("{topic}: {:.1?}", start.elapsed());
     }
     assert!(problems.is_empty(), "{}", problems.join("\n"));
@@ -61,8 +61,8 @@ fn cases() -> Result<Vec<(&'static str, Command)>, String> {
 #[ignore = "builds third-party crates"]
 fn the_rust_example_evolves_its_schema() {
     let program = foreign::build_registry_example().expect("the example builds");
-    let cluster = Cluster::start("rust");
-    cluster.run("rust", Command::new(program)).unwrap_or_else(|output| panic!("{output}"));
+    let runner = CaseRunner::start("rust");
+    runner.run("rust", Command::new(program)).unwrap_or_else(|output| panic!("{output}"));
 }
 
 #[test]

@@ -1,11 +1,11 @@
-//! Starts and stops Kafka or Vltava on a layout's directories. Knows processes, never the protocol.
+//! Formats a layout's directories, and runs Kafka or Vltava on them in turn.
 
 use super::layout::Layout;
 use super::{Result, files, wait_for};
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use vltava_process::{Process, Serve, binary, is_listening, without_settings};
+use vltava_process::{Cluster, Process, Serve, binary, is_listening, tail, without_settings};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Broker {
@@ -65,25 +65,26 @@ impl Programs {
     }
 }
 
-/// Waits for an exit with success or with `expected_code`.
-fn finish(mut process: Process, expected_code: i32) -> Result<()> {
-    let status = process.wait()?;
-    if status.success() || status.code() == Some(expected_code) { Ok(()) } else { Ok(process.check_running()?) }
+/// Waits for a tool to succeed.
+fn finish(mut tool: Process) -> Result<()> {
+    if tool.wait()?.success() { Ok(()) } else { Ok(tool.check_running()?) }
 }
 
-pub struct Cluster<'a> {
+pub struct Launcher<'a> {
     programs: &'a Programs,
     layout: &'a Layout,
     /// Holds the configuration files and the processes' logs.
     home: &'a Path,
-    running: Vec<(Broker, Process)>,
+    nodes: Cluster<i32>,
+    /// What the nodes run, or ran last.
+    broker: Broker,
     /// Numbers the log files.
     pub starts: usize,
 }
 
-impl<'a> Cluster<'a> {
-    pub fn new(programs: &'a Programs, layout: &'a Layout, home: &'a Path) -> Cluster<'a> {
-        Cluster { programs, layout, home, running: Vec::new(), starts: 0 }
+impl<'a> Launcher<'a> {
+    pub fn new(programs: &'a Programs, layout: &'a Layout, home: &'a Path) -> Launcher<'a> {
+        Launcher { programs, layout, home, nodes: Cluster::default(), broker: Broker::Kafka, starts: 0 }
     }
 
     fn properties(&self, node: i32) -> PathBuf {
@@ -103,7 +104,7 @@ impl<'a> Cluster<'a> {
             java.arg("kafka.tools.StorageTool").args(self.layout.format_arguments(&properties));
             tools.push(Process::spawn(&mut java, self.log("format", node))?);
         }
-        tools.into_iter().try_for_each(|tool| finish(tool, 0))
+        tools.into_iter().try_for_each(finish)
     }
 
     /// Runs the command that the manual prescribes before `next` starts on the other broker's directories.
@@ -111,17 +112,17 @@ impl<'a> Cluster<'a> {
         self.layout.nodes().try_for_each(|node| {
             let mut command = self.programs.vltava();
             command.arg("takeover").args((next == Broker::Kafka).then_some("--back")).arg(self.properties(node));
-            finish(Process::spawn(&mut command, self.log("takeover", node))?, 0)
+            finish(Process::spawn(&mut command, self.log("takeover", node))?)
         })
     }
 
     /// Starts every node and waits until each accepts connections.
     pub fn start(&mut self, broker: Broker) -> Result<()> {
         self.starts += 1;
+        self.broker = broker;
         for node in self.layout.nodes() {
-            let mut command = self.serve(broker, node);
-            let process = Process::spawn(&mut command, self.log(&format!("{broker:?}"), node))?;
-            self.running.push((broker, process));
+            let (command, log) = (self.serve(broker, node), self.log(&format!("{broker:?}"), node));
+            self.nodes.spawn(node, self.layout.address(node), command, log)?;
         }
         wait_for("every node to listen", || {
             if self.crash().is_some() {
@@ -147,7 +148,7 @@ impl<'a> Cluster<'a> {
 
     /// Describes a node that has exited by itself.
     pub fn crash(&mut self) -> Option<String> {
-        self.running.iter_mut().find_map(|(_, process)| Some(process.check_running().err()?.to_string()))
+        self.nodes.check_running().err().map(String::from)
     }
 
     pub fn stop(&mut self, stop: Stop) -> Result<()> {
@@ -156,18 +157,21 @@ impl<'a> Cluster<'a> {
         if self.crash().is_some() {
             return Err("a node crashed".to_owned());
         }
-        let mut running = std::mem::take(&mut self.running);
-        let signal = if stop == Stop::Clean { "TERM" } else { "KILL" };
-        running.iter_mut().try_for_each(|(_, process)| process.signal(signal))?;
         if stop == Stop::Kill {
+            // No node may outlive another long enough to react to its death.
+            self.nodes.signal_all("KILL")?;
+            self.nodes.kill_all();
             return Ok(());
         }
-        for (broker, process) in running {
-            finish(process, if broker == Broker::Kafka { JVM_TERMINATED } else { 0 })?;
-            if broker == Broker::Kafka {
-                // Exists only after the run that dumped it.
-                let _ = std::fs::rename(self.programs.partial_archive(), &self.programs.archive);
+        let is_kafka = self.broker == Broker::Kafka;
+        for (node, status) in self.nodes.stop_all()? {
+            if !(status.success() || is_kafka && status.code() == Some(JVM_TERMINATED)) {
+                return Err(format!("node {node} stopped with {status}:\n{}", tail(&self.nodes.output(node))));
             }
+        }
+        if is_kafka {
+            // Exists only after the run that dumped it.
+            let _ = std::fs::rename(self.programs.partial_archive(), &self.programs.archive);
         }
         Ok(())
     }

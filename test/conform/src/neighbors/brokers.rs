@@ -12,7 +12,7 @@ use std::path::PathBuf;
 use std::process::Command;
 use std::time::Duration;
 use types::NodeId;
-use vltava_process::{DEADLINE, HTTP_OFFSET, PortRange, Process, REGISTRY_OFFSET, Serve};
+use vltava_process::{Cluster, DEADLINE, HTTP_OFFSET, PortRange, REGISTRY_OFFSET, Serve};
 
 /// Equal to Kafka's heap, so that the two can be compared.
 pub const BUDGET_BYTES: u64 = kafka::HEAP_BYTES;
@@ -55,10 +55,9 @@ pub struct Node {
     pub usage: Usage,
 }
 
-pub struct Cluster {
+pub struct Brokers {
     pub nodes: Vec<Node>,
-    commands: Vec<Command>,
-    processes: Vec<Process>,
+    processes: Cluster<u16>,
     binary: Option<PathBuf>,
     cgroups: Result<Vec<Cgroup>, String>,
     directory: PathBuf,
@@ -66,38 +65,38 @@ pub struct Cluster {
     ports: PortRange,
 }
 
-impl Cluster {
+impl Brokers {
     /// Starts three brokers.
-    pub fn start(options: &Options, shards: Option<usize>, settings: &[&str]) -> Outcome<Cluster> {
-        let mut cluster = Cluster::create(options, 3)?;
+    pub fn start(options: &Options, shards: Option<usize>, settings: &[&str]) -> Outcome<Brokers> {
+        let mut brokers = Brokers::create(options, 3)?;
         let settings = REPLICATED_SETTINGS.iter().chain(settings).map(ToString::to_string);
         let settings = Vec::from_iter(settings.chain(budget_settings(shards)));
-        let voters = Vec::from_iter((1..=3).map(|id| format!("{id}@{}", cluster.address(3 + id)))).join(",");
+        let peers = [4, 5, 6].map(|offset| brokers.address(offset).to_string());
         for id in 1..=3 {
-            let serve = cluster.serve().ok_or("Kafka runs only as a single broker")?;
-            let [listen, peer_listen] = [id, 3 + id].map(|offset| cluster.address(offset).to_string());
-            let serve = serve.at(&listen, cluster.data(id)).voter(id, &peer_listen, &voters).set(&settings);
-            cluster.spawn(id, serve.into_command(), None)?;
+            let serve = brokers.serve().ok_or("Kafka runs only as a single broker")?;
+            let serve =
+                serve.at(&brokers.address(id).to_string(), brokers.data(id)).voter(id.into(), &peers).set(&settings);
+            brokers.spawn(id, serve.into_command(), None)?;
         }
-        cluster.wait_ready(options)
+        brokers.wait_ready(options)
     }
 
     /// Starts one broker, which also has a TLS listener.
-    pub fn start_single(options: &Options, shards: Option<usize>) -> Outcome<Cluster> {
-        let mut cluster = Cluster::create(options, 1)?;
-        let [plaintext, encrypted, controller] = [1, 2, 3].map(|offset| cluster.address(offset));
-        let [file, key_store] = ["server.properties", "broker.pem"].map(|name| cluster.directory.join(name));
+    pub fn start_single(options: &Options, shards: Option<usize>) -> Outcome<Brokers> {
+        let mut brokers = Brokers::create(options, 1)?;
+        let [plaintext, encrypted, controller] = [1, 2, 3].map(|offset| brokers.address(offset));
+        let [file, key_store] = ["server.properties", "broker.pem"].map(|name| brokers.directory.join(name));
         let tls = tls::Listener::create(encrypted, &key_store)?;
         let mut settings = vec![
             format!("listeners=PLAINTEXT://{plaintext},SSL://{encrypted},CONTROLLER://{controller}"),
             "listener.security.protocol.map=PLAINTEXT:PLAINTEXT,SSL:SSL,CONTROLLER:PLAINTEXT".to_owned(),
             format!("controller.quorum.voters=1@{controller}"),
-            format!("log.dirs={}", cluster.data(1).display()),
+            format!("log.dirs={}", brokers.data(1).display()),
             format!("ssl.keystore.location={}", key_store.display()),
         ];
         settings.extend(SINGLE_SETTINGS.map(String::from).into_iter().chain(budget_settings(shards)));
         fs::write(&file, settings.join("\n"))?;
-        let mut command = if let Some(serve) = cluster.serve() {
+        let mut command = if let Some(serve) = brokers.serve() {
             serve.into_command()
         } else {
             foreign::install_kafka()?;
@@ -105,22 +104,21 @@ impl Cluster {
             kafka::java(&foreign::classpath(), "kafka.Kafka")
         };
         command.arg(file);
-        cluster.spawn(1, command, Some(tls))?;
-        cluster.wait_ready(options)
+        brokers.spawn(1, command, Some(tls))?;
+        brokers.wait_ready(options)
     }
 
-    fn create(options: &Options, brokers: u16) -> Outcome<Cluster> {
+    fn create(options: &Options, count: u16) -> Outcome<Brokers> {
         let started = std::time::UNIX_EPOCH.elapsed()?.as_millis();
         let name = format!("vltava-neighbors-{}-{started}", std::process::id());
         let directory = std::env::temp_dir().join(&name);
         fs::create_dir_all(&directory)?;
         let cgroup = |id| Cgroup::create(options.cgroup.as_deref(), &format!("{name}-{id}"), BUDGET_BYTES);
-        Ok(Cluster {
+        Ok(Brokers {
             nodes: Vec::new(),
-            commands: Vec::new(),
-            processes: Vec::new(),
+            processes: Cluster::default(),
             binary: (!options.kafka).then(|| options.binary.clone().unwrap_or_else(vltava_process::binary)),
-            cgroups: if options.kafka { Ok(Vec::new()) } else { (1..=brokers).map(cgroup).collect() },
+            cgroups: if options.kafka { Ok(Vec::new()) } else { (1..=count).map(cgroup).collect() },
             directory,
             keeps_logs: true,
             ports: PortRange::reserve(),
@@ -133,36 +131,26 @@ impl Cluster {
         Some(Serve::through(cgroup.map_or_else(|| Command::new(binary), |cgroup| cgroup.command(binary))))
     }
 
-    fn spawn(&mut self, id: u16, mut command: Command, tls: Option<tls::Listener>) -> Outcome {
+    fn spawn(&mut self, id: u16, command: Command, tls: Option<tls::Listener>) -> Outcome {
         let (data, binary) = (self.data(id), self.binary.clone());
-        let process = Process::spawn(&mut command, data.with_extension("log"))?;
         let [kafka, http, registry] = [0, HTTP_OFFSET, REGISTRY_OFFSET].map(|offset| self.address(id + offset));
-        let (id, usage) = (NodeId(id.into()), Usage(process.id()));
-        self.nodes.push(Node { id, kafka, http, registry, tls, binary, data, usage });
-        self.commands.push(command);
-        self.processes.push(process);
+        self.processes.spawn(id, kafka, command, data.with_extension("log"))?;
+        let usage = Usage(self.processes.process(id)?.id());
+        self.nodes.push(Node { id: NodeId(id.into()), kafka, http, registry, tls, binary, data, usage });
         Ok(())
     }
 
-    fn wait_ready(mut self, options: &Options) -> Outcome<Cluster> {
-        for (node, process) in self.nodes.iter().zip(&mut self.processes) {
-            if options.kafka {
-                process.wait_listening(&node.kafka.to_string(), DEADLINE)?;
-            } else {
-                process.wait_ready(START_MAX)?;
-            }
-        }
+    fn wait_ready(mut self, options: &Options) -> Outcome<Brokers> {
+        if options.kafka { self.processes.wait_listening(DEADLINE) } else { self.processes.wait_ready(START_MAX) }?;
         self.keeps_logs = options.keep;
         Ok(self)
     }
 
     /// Kills the brokers and starts them on their data. It does not wait, so that the caller can measure the startup.
     pub fn restart(&mut self) -> Outcome {
-        self.processes.clear();
-        for (node, command) in self.nodes.iter_mut().zip(&mut self.commands) {
-            let process = Process::spawn(command, node.data.with_extension("log"))?;
-            node.usage = Usage(process.id());
-            self.processes.push(process);
+        self.processes.respawn_all()?;
+        for (id, node) in (1..).zip(&mut self.nodes) {
+            node.usage = Usage(self.processes.process(id)?.id());
         }
         Ok(())
     }
@@ -180,7 +168,7 @@ impl Cluster {
     }
 
     pub fn bootstrap(&self) -> String {
-        Vec::from_iter(self.nodes.iter().map(|node| node.kafka.to_string())).join(",")
+        self.processes.bootstrap()
     }
 
     /// A sentence on whether the kernel enforces the budget.
@@ -198,8 +186,9 @@ impl Cluster {
 
     /// A line for each broker that has ended.
     pub fn deaths(&mut self) -> Vec<String> {
-        let statuses = self.processes.iter_mut().map(|process| process.status().ok().flatten());
-        statuses.zip(1..).filter_map(|(status, id)| Some(format!("broker {id} ended with {}", status?))).collect()
+        let ids = self.processes.ids();
+        let death = |id| Some(format!("broker {id} ended with {}", self.processes.process(id).ok()?.status().ok()??));
+        ids.into_iter().filter_map(death).collect()
     }
 
     /// Returns the directory of the logs.
@@ -215,9 +204,9 @@ fn budget_settings(shards: Option<usize>) -> impl Iterator<Item = String> {
         .flat_map(|shards| [format!("vltava.memory.bytes={BUDGET_BYTES}"), format!("vltava.shards={shards}")])
 }
 
-impl Drop for Cluster {
+impl Drop for Brokers {
     fn drop(&mut self) {
-        self.processes.clear();
+        self.processes = Cluster::default();
         for node in &self.nodes {
             let _ = fs::remove_dir_all(&node.data);
         }
