@@ -68,23 +68,24 @@ impl Peers {
     /// Starts each broker for which no address is given.
     #[must_use]
     pub fn start(kafka: Option<String>, vltava: Option<String>) -> Peers {
-        Peers::start_with(install_kafka44, [kafka, vltava], None, &[])
+        Peers::start_with(install_kafka44, kafka, vltava, None, &[])
     }
 
     /// Starts both with tiered storage in a directory each.
     pub fn start_tiered() -> Result<Peers, String> {
-        Ok(Peers::start_with(install_kafka44, [None, None], Some(Buckets::create()?), &[]))
+        Ok(Peers::start_with(install_kafka44, None, None, Some(Buckets::create()?), &[]))
     }
 
     /// As `start`, with the last Kafka release that serves the request versions before Kafka 4.
     #[must_use]
     pub fn start_legacy(kafka: Option<String>, vltava: Option<String>) -> Peers {
-        Peers::start_with(install_kafka3, [kafka, vltava], None, LEGACY_SETTINGS)
+        Peers::start_with(install_kafka3, kafka, vltava, None, LEGACY_SETTINGS)
     }
 
     fn start_with(
         install: fn() -> Result<String, String>,
-        [kafka, vltava]: [Option<String>; 2],
+        kafka: Option<String>,
+        vltava: Option<String>,
         buckets: Option<Buckets>,
         more: &[&str],
     ) -> Peers {

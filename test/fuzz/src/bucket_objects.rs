@@ -20,9 +20,9 @@ const EXTREMES: [&str; 8] =
 pub fn run(case: u64) -> usize {
     let rng = &mut Rng::new(case);
     let valid = [
-        check(rng, ("manifest", MANIFEST), Manifest::decode, Manifest::encode),
-        check(rng, ("index", INDEX), Index::decode, Index::encode),
-        check(rng, ("metadata", BACKUP), Backup::decode, Backup::encode),
+        check(rng, "manifest", MANIFEST, Manifest::decode, Manifest::encode),
+        check(rng, "index", INDEX, Index::decode, Index::encode),
+        check(rng, "metadata", BACKUP, Backup::decode, Backup::encode),
         read_partition(rng),
     ];
     read_trailer(rng);
@@ -31,7 +31,8 @@ pub fn run(case: u64) -> usize {
 
 fn check<T: Debug + PartialEq>(
     rng: &mut Rng,
-    (kind, body): (&str, &str),
+    kind: &str,
+    body: &str,
     decode: fn(&[u8]) -> Result<T, String>,
     encode: fn(&T) -> Bytes,
 ) -> bool {

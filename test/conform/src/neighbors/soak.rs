@@ -86,8 +86,8 @@ impl Load for Soak {
     async fn run(&mut self) -> Outcome<JoinSet<Outcome>> {
         let site = self.site.as_ref().expect("it is prepared");
         let mut tasks = JoinSet::new();
-        for churn in CHURN {
-            tasks.spawn_local(repeat(site.clone(), churn, self.tally.clone()));
+        for (name, pause_ms, step) in CHURN {
+            tasks.spawn_local(repeat(site.clone(), name, pause_ms, step, self.tally.clone()));
         }
         let series = sample(site, self.duration).await;
         println!("\nMedians of the middle third and the last:");
@@ -156,7 +156,7 @@ impl Trend {
     }
 }
 
-async fn repeat(site: Site, (name, pause_ms, step): (&str, u64, Step), tally: Tally) {
+async fn repeat(site: Site, name: &str, pause_ms: u64, step: Step, tally: Tally) {
     for number in 0..=u64::MAX {
         match timeout(STEP_MAX, step(&site, number)).await.unwrap_or_else(|elapsed| Err(elapsed.into())) {
             Ok(()) => tally.add(name, 1),

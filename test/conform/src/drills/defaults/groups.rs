@@ -26,7 +26,7 @@ pub fn run(network: &Network, checks: &Checks) -> Outcome {
 
     let mut readers = Readers::start(machine, "orders", Role::Consume)?;
     readers.reach_end(1)?;
-    readers.check(checks, (Promise::Groups, "an added partition"), "added-", 100);
+    readers.check(checks, Promise::Groups, "an added partition", "added-", 100);
     readers.stop()?;
 
     internal_topics::check(machine, checks)?;

@@ -19,10 +19,10 @@ pub fn run(network: &Network, checks: &Checks) -> Outcome {
     machine.run(&abort)?;
     let mut workers = Readers::start(machine, "jobs", Role::Accept)?;
     workers.reach_end(0)?;
-    workers.check(checks, (Promise::Queues, "the jobs that wait for a new queue"), "waiting-", 100);
+    workers.check(checks, Promise::Queues, "the jobs that wait for a new queue", "waiting-", 100);
     machine.run(&format!("{abort} && echo committed | vltava produce jobs"))?;
     workers.wait_for("committed")?;
-    workers.check(checks, (Promise::Queues, "aborted jobs"), "aborted-", 0);
+    workers.check(checks, Promise::Queues, "aborted jobs", "aborted-", 0);
     workers.stop()?;
 
     // The outage begins once all workers run, however long that takes.
@@ -35,7 +35,7 @@ pub fn run(network: &Network, checks: &Checks) -> Outcome {
     let workers = Readers::start(machine, "jobs", Role::Accept)?;
     checks.add(Promise::Queues, "a rejected job", dead_letter(machine));
     workers.allow_time_for("job-", 1000);
-    workers.check(checks, (Promise::Queues, "the jobs of a short outage"), "job-", 1000);
+    workers.check(checks, Promise::Queues, "the jobs of a short outage", "job-", 1000);
     workers.stop()?;
     machine.stop(node)
 }

@@ -73,7 +73,7 @@ impl<'a> Readers<'a> {
     }
 
     /// Checks that each has received exactly this many different values with the prefix.
-    pub fn check(&self, checks: &Checks, (promise, what): (Promise, &str), prefix: &str, count: usize) {
+    pub fn check(&self, checks: &Checks, promise: Promise, what: &str, prefix: &str, count: usize) {
         for (client, process) in CLIENTS.iter().zip(&self.processes) {
             let actual = received(process, prefix);
             let outcome = ensure(actual == count, format!("received {actual} records instead of {count}"));

@@ -58,7 +58,7 @@ pub fn run(network: &Network, checks: &Checks) -> Outcome {
     checks.add(Promise::Groups, "a group whose topic is gone still expires", expiry);
     let mut readers = Readers::start(machine, "archive", Role::Consume)?;
     readers.reach_end(0)?;
-    readers.check(checks, (Promise::Groups, "after eight idle days"), "unread-", 100);
+    readers.check(checks, Promise::Groups, "after eight idle days", "unread-", 100);
     readers.stop()?;
     machine.stop(node)
 }

@@ -48,7 +48,7 @@ pub async fn compact(context: Context) -> Outcome {
         }
         _ => partition.error_code.is_ok(),
     };
-    configure_and_wait(&context, ("cleanup.policy", "compact"), &request, is_compacted).await
+    configure_and_wait(&context, "cleanup.policy", "compact", &request, is_compacted).await
 }
 
 pub async fn prepare_cold(context: Context) -> Outcome {
@@ -135,8 +135,7 @@ fn segments_per_partition(context: &Context) -> i64 {
 pub async fn expire(context: Context) -> Outcome {
     let end = segments_per_partition(&context);
     let request = fetch(context.name, EXPIRING_PARTITIONS, end);
-    configure_and_wait(&context, ("retention.ms", "1"), &request, |partition| partition.log_start_offset == end)
-        .await?;
+    configure_and_wait(&context, "retention.ms", "1", &request, |partition| partition.log_start_offset == end).await?;
     // The files are deleted after log.segment.delete.delay.ms.
     sleep(Duration::from_secs(3)).await;
     Ok(())
@@ -145,7 +144,8 @@ pub async fn expire(context: Context) -> Outcome {
 /// Changes a config of the topic, and repeats a fetch until every partition shows the effect.
 async fn configure_and_wait(
     context: &Context,
-    (name, value): (&str, &str),
+    name: &str,
+    value: &str,
     request: &FetchRequest,
     is_done: impl Fn(&PartitionData) -> bool,
 ) -> Outcome {
