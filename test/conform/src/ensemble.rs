@@ -6,7 +6,7 @@ use crate::chaos::timing::{Timing, Window};
 use crate::chaos::{DEFAULT_RATE, judge, now, report};
 use crate::foreign;
 use crate::kafka::java;
-use crate::takeover::{START_MAX, run_java, same};
+use crate::takeover::{START_MAX, run_java, run_vltava, same};
 use std::fs;
 use std::io::{Read, Write};
 use std::net::{Shutdown, TcpStream};
@@ -14,7 +14,7 @@ use std::path::Path;
 use std::process::Command;
 use std::thread;
 use std::time::{Duration, Instant};
-use vltava_process::{Cluster, Serve, free_port, vltava};
+use vltava_process::{Cluster, Serve, free_port};
 
 const COUNT: usize = 3;
 const PATH: &str = "/kafka";
@@ -95,12 +95,6 @@ fn until<T>(otherwise: &str, mut look: impl FnMut() -> Option<T>) -> T {
         assert!(Instant::now() < give_up, "{otherwise}");
         thread::sleep(Duration::from_millis(200));
     }
-}
-
-fn run_vltava(words: &[&str]) -> (bool, String) {
-    let output = vltava().args(words).output().expect("the binary is built");
-    let printed = String::from_utf8_lossy(&output.stdout).into_owned() + &String::from_utf8_lossy(&output.stderr);
-    (output.status.success(), printed)
 }
 
 fn must(words: &[&str], wanted: &str) {

@@ -60,10 +60,14 @@ fn serve(kafka: &Kafka) -> Cluster {
     nodes
 }
 
-/// The `takeover` report of each node, and whether it succeeded.
+/// Runs `vltava takeover` on a node.
 fn takeover(kafka: &Kafka, node: usize, words: &[&str]) -> (bool, String) {
-    let output = vltava().arg("takeover").args(words).arg(settings(kafka, node)).output();
-    let output = output.expect("the binary is built");
+    run_vltava(&[&["takeover"], words, &[&settings(kafka, node)]].concat())
+}
+
+/// Whether a command succeeded, and its standard output followed by its standard error.
+pub(crate) fn run_vltava(words: &[&str]) -> (bool, String) {
+    let output = vltava().args(words).output().expect("the binary is built");
     let printed = String::from_utf8_lossy(&output.stdout).into_owned() + &String::from_utf8_lossy(&output.stderr);
     (output.status.success(), printed)
 }
