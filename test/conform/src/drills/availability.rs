@@ -1,6 +1,6 @@
 //! The drill for a node that hangs or is slow. `vltava-conform pauses` measures the times.
 
-use super::cluster::Cluster;
+use super::cluster::Deployment;
 use super::{Drill, Outcome, ensure};
 use std::sync::mpsc::{self, Receiver, RecvTimeoutError};
 use std::thread;
@@ -9,7 +9,7 @@ use vltava_process::signal;
 
 pub const DRILLS: &[Drill] = &[Drill { name: "sick-node", covers: &[], is_quick: true, run: sick_node }];
 
-fn sick_node(cluster: &mut Cluster) -> Outcome {
+fn sick_node(cluster: &mut Deployment) -> Outcome {
     // A session that outlasts the drill, so that only a demotion lets writes continue.
     cluster.settings += "broker.session.timeout.ms=600000\nreplica.lag.time.max.ms=600000\n";
     cluster.settings += "vltava.demotion.timeout.ms=1500\nvltava.demotion.quiet.ms=5000\n";
@@ -46,7 +46,7 @@ fn pause_repeatedly(process: u32, done: &Receiver<()>) -> Outcome {
 }
 
 /// The node leads nothing and is in no ISR, and `/health` and `doctor` name it.
-fn check_demoted(cluster: &mut Cluster, id: u16) -> Outcome {
+fn check_demoted(cluster: &mut Deployment, id: u16) -> Outcome {
     let (other, name) = (id % 3 + 1, format!("broker {id}"));
     cluster.wait("the demotion in /health", |cluster| {
         let health = cluster.health(other)?;

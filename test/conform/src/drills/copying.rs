@@ -1,6 +1,6 @@
 //! Drills for exporting, importing and copying a topic.
 
-use super::cluster::Cluster;
+use super::cluster::Deployment;
 use super::{Drill, Outcome, ensure, snapshot};
 use vltava_client::{Bytes, Client, PartitionIndex, ProducerOptions, ProducerRecord, Timestamp};
 
@@ -11,7 +11,7 @@ pub const DRILLS: &[Drill] = &[Drill {
     run: copy,
 }];
 
-fn copy(cluster: &mut Cluster) -> Outcome {
+fn copy(cluster: &mut Deployment) -> Outcome {
     cluster.start_three()?;
     let create = cluster.documented("topic create")?;
     cluster.run(&create.replace("orders-copy", "orders"))?;
@@ -95,7 +95,7 @@ async fn fill(client: &Client) -> Outcome {
     Ok(())
 }
 
-fn compare(cluster: &Cluster, target: &str) -> Outcome {
+fn compare(cluster: &Deployment, target: &str) -> Outcome {
     let read = |topic: &str| -> Outcome<Vec<_>> {
         let partitions = cluster.query(async |client| snapshot::read(client, topic).await)?;
         let records = partitions.into_iter().flat_map(|(partition, records)| std::iter::repeat(partition).zip(records));

@@ -1,6 +1,6 @@
 //! Drills for lost, failed, damaged and full disks, and for moving replicas between disks.
 
-use super::cluster::{Cluster, voter_command};
+use super::cluster::{Deployment, voter_command};
 use super::manual::swap_nodes;
 use super::{Drill, Outcome, ensure};
 use std::fs::File;
@@ -40,7 +40,7 @@ pub const DRILLS: &[Drill] = &[
 ];
 
 /// Replaces every disk in turn, so that no original copy of anything is left.
-fn replace(cluster: &mut Cluster) -> Outcome {
+fn replace(cluster: &mut Deployment) -> Outcome {
     cluster.start_three()?;
     for (round, id) in [3, 2, 1, 3].into_iter().enumerate() {
         let command = swap_nodes(&cluster.documented("vltava serve")?, [3, id]);
@@ -67,18 +67,18 @@ fn replace(cluster: &mut Cluster) -> Outcome {
 }
 
 /// The verification that all procedures of the page share.
-pub fn verify(cluster: &mut Cluster) -> Outcome {
+pub fn verify(cluster: &mut Deployment) -> Outcome {
     cluster.step("can-stop")?;
     cluster.wait_output(&cluster.documented("/health$")?, "healthy")
 }
 
-fn start_with_two_disks(cluster: &mut Cluster) -> Outcome {
+fn start_with_two_disks(cluster: &mut Deployment) -> Outcome {
     (1..=3).for_each(|id| cluster.define(id, &voter_command(id).replace("data/3", "data/3,disk2/3")));
     cluster.start_all()?;
     cluster.populate()
 }
 
-fn second_disk(cluster: &mut Cluster) -> Outcome {
+fn second_disk(cluster: &mut Deployment) -> Outcome {
     start_with_two_disks(cluster)?;
     let command = cluster.documented("vltava serve")?;
     for is_interrupted in [false, true] {
@@ -113,7 +113,7 @@ fn second_disk(cluster: &mut Cluster) -> Outcome {
 }
 
 /// The only replica of `ponds` is on node 3's second disk, which is not mounted at two starts.
-fn unmounted(cluster: &mut Cluster) -> Outcome {
+fn unmounted(cluster: &mut Deployment) -> Outcome {
     start_with_two_disks(cluster)?;
     cluster.admin("vltava cluster features --downgrade eligible.leader.replicas.version=0")?;
     cluster.run("vltava kafka-topics --create --topic ponds --replica-assignment 3 --config min.insync.replicas=1")?;
@@ -151,7 +151,7 @@ fn unmounted(cluster: &mut Cluster) -> Outcome {
     cluster.accept_changes(&["ponds"])
 }
 
-fn damaged(cluster: &mut Cluster) -> Outcome {
+fn damaged(cluster: &mut Deployment) -> Outcome {
     cluster.settings += OLDER_LEVEL;
     cluster.start_three()?;
     for is_interrupted in [false, true] {
@@ -194,7 +194,7 @@ fn damaged(cluster: &mut Cluster) -> Outcome {
 }
 
 /// Node 3 loses a closed segment's records and leads again, while its followers stay in sync.
-fn leader_with_gap(cluster: &mut Cluster) -> Outcome {
+fn leader_with_gap(cluster: &mut Deployment) -> Outcome {
     let layout = "--replica-assignment 3:1:2 --config segment.bytes=1048576";
     cluster.run(&format!("vltava kafka-topics --create --topic ponds {layout}"))?;
     cluster.wait_healthy()?;
@@ -225,12 +225,12 @@ fn leader_with_gap(cluster: &mut Cluster) -> Outcome {
 }
 
 /// The documented command, for another topic than `lakes`.
-fn for_topic(cluster: &Cluster, fragment: &str, topic: &str) -> Outcome<String> {
+fn for_topic(cluster: &Deployment, fragment: &str, topic: &str) -> Outcome<String> {
     Ok(cluster.documented(fragment)?.replace("lakes", topic))
 }
 
 /// Without eligible leader replicas, the last in-sync replica leads even with a new disk.
-fn empty_disk(cluster: &mut Cluster) -> Outcome {
+fn empty_disk(cluster: &mut Deployment) -> Outcome {
     start_without_load(cluster)?;
     cluster.admin("vltava cluster features --downgrade eligible.leader.replicas.version=0")?;
     elect_empty_leader(cluster, "rm -r data/3")?;
@@ -238,21 +238,21 @@ fn empty_disk(cluster: &mut Cluster) -> Outcome {
 }
 
 /// With them, the controller notices a new disk, but not a missing directory.
-fn missing_directory(cluster: &mut Cluster) -> Outcome {
+fn missing_directory(cluster: &mut Deployment) -> Outcome {
     start_without_load(cluster)?;
     elect_empty_leader(cluster, "rm -r data/3/ponds-0 data/3/pools-0")?;
     recover_from_empty_leader(cluster)
 }
 
 /// The history and the load come after the recovery, or their partitions would need it too.
-fn start_without_load(cluster: &mut Cluster) -> Outcome {
+fn start_without_load(cluster: &mut Deployment) -> Outcome {
     cluster.settings += OLDER_LEVEL;
     (1..=3).for_each(|id| cluster.define(id, &voter_command(id)));
     cluster.start_all()
 }
 
 /// Leaves node 3 as the empty leader of `ponds` and `pools`, whose other replicas hold 99 records.
-fn elect_empty_leader(cluster: &mut Cluster, damage: &str) -> Outcome {
+fn elect_empty_leader(cluster: &mut Deployment, damage: &str) -> Outcome {
     for (topic, replicas) in [("ponds", "1:2:3"), ("pools", "2:3")] {
         let layout = format!("--replica-assignment {replicas} --config min.insync.replicas=1");
         cluster.run(&format!("vltava kafka-topics --create --topic {topic} {layout}"))?;
@@ -274,8 +274,8 @@ fn elect_empty_leader(cluster: &mut Cluster, damage: &str) -> Outcome {
     cluster.wait_voters(&[1, 2, 3])
 }
 
-fn recover_from_empty_leader(cluster: &mut Cluster) -> Outcome {
-    let ponds = |cluster: &Cluster, fragment| for_topic(cluster, fragment, "ponds");
+fn recover_from_empty_leader(cluster: &mut Deployment) -> Outcome {
+    let ponds = |cluster: &Deployment, fragment| for_topic(cluster, fragment, "ponds");
     // The repair stops at its first step, also once the leader's log is the longer one.
     cluster.stop(&[1])?;
     let set_aside = swap_nodes(&ponds(cluster, "--to damaged")?, [3, 1]);
@@ -296,7 +296,7 @@ fn recover_from_empty_leader(cluster: &mut Cluster) -> Outcome {
     cluster.run(&ponds(cluster, "verify-replica backup-2")?)?;
 
     // The loss of `pools` is accepted. The second comparison must then report that the copy is needed.
-    let pools = |cluster: &Cluster, fragment| for_topic(cluster, fragment, "pools");
+    let pools = |cluster: &Deployment, fragment| for_topic(cluster, fragment, "pools");
     cluster.run(&(swap_nodes(&pools(cluster, "--to damaged")?, [3, 2]) + " --force"))?;
     cluster.start_all()?;
     cluster.step("can-stop")?;
@@ -309,7 +309,7 @@ fn recover_from_empty_leader(cluster: &mut Cluster) -> Outcome {
 }
 
 /// Node 3 runs on a small tmpfs in a mount namespace of its own.
-fn full(cluster: &mut Cluster) -> Outcome {
+fn full(cluster: &mut Deployment) -> Outcome {
     let namespace = "unshare --map-root-user --mount";
     cluster.run(&format!("mkdir -p data/3 && {namespace} true"))?;
     let mount = "mount -t tmpfs -o size=96m tmpfs data/3 && touch mounted && exec sleep 3600";
@@ -351,7 +351,7 @@ fn full(cluster: &mut Cluster) -> Outcome {
     Ok(())
 }
 
-fn move_replicas(cluster: &mut Cluster) -> Outcome {
+fn move_replicas(cluster: &mut Deployment) -> Outcome {
     start_with_two_disks(cluster)?;
     let command = cluster.documented("move-replicas")?;
     // Mistake: the target is not a log directory of the broker.

@@ -1,6 +1,6 @@
 //! The drill for consumer lag, resetting offsets and deleting a group.
 
-use super::cluster::Cluster;
+use super::cluster::Deployment;
 use super::{Drill, Outcome, ensure};
 
 const PAGE: &str = "consumer.md";
@@ -17,10 +17,10 @@ pub const DRILLS: &[Drill] = &[Drill {
     run,
 }];
 
-/// The records that [`Cluster::populate`] leaves in `lakes`.
+/// The records that [`Deployment::populate`] leaves in `lakes`.
 const RECORDS: u64 = 1500;
 
-fn run(cluster: &mut Cluster) -> Outcome {
+fn run(cluster: &mut Deployment) -> Outcome {
     cluster.start_three()?;
     cluster.step("--client-metrics")?;
     cluster.wait_output("vltava config describe --client-metrics producers", "org.apache.kafka.producer.")?;

@@ -1,6 +1,6 @@
 //! A cluster that grows, loses a node, fills a disk and balances itself, with no command but those that start the nodes.
 
-use super::cluster::{Cluster, voter_command};
+use super::cluster::{Deployment, voter_command};
 use super::manual::port;
 use super::{Drill, Outcome, ensure};
 
@@ -16,7 +16,7 @@ const SETTINGS: &str = "--set vltava.healing.delay.ms=10000 --set vltava.balanci
     --set vltava.balancing.tolerance.bytes=200000 --set log.segment.delete.delay.ms=1000";
 const DISK_MIB: u64 = 160;
 
-fn self_healing(cluster: &mut Cluster) -> Outcome {
+fn self_healing(cluster: &mut Deployment) -> Outcome {
     let enter = mount_disks(cluster)?;
     (1..=3).for_each(|id| cluster.define(id, &format!("{enter} {} {SETTINGS}", voter_command(id))));
     cluster.start_all()?;
@@ -58,7 +58,7 @@ fn self_healing(cluster: &mut Cluster) -> Outcome {
 }
 
 /// Gives each node a tmpfs. Returns the command that enters their mount namespace.
-fn mount_disks(cluster: &mut Cluster) -> Outcome<String> {
+fn mount_disks(cluster: &mut Deployment) -> Outcome<String> {
     let mount = |id| format!("mkdir -p data/{id} && mount -t tmpfs -o size={DISK_MIB}m tmpfs data/{id} && ");
     let mounts: String = (1..=5).map(mount).collect();
     let holder = cluster
@@ -70,12 +70,12 @@ fn mount_disks(cluster: &mut Cluster) -> Outcome<String> {
 }
 
 /// Of the disk of node 5.
-fn used_mib(cluster: &Cluster, enter: &str) -> Outcome<u64> {
+fn used_mib(cluster: &Deployment, enter: &str) -> Outcome<u64> {
     Ok(cluster.run(&format!("{enter} df -BM --output=used data/5 | tr -dc 0-9"))?.trim().parse()?)
 }
 
 /// Waits until these brokers are within 10 % of their mean size, and no broker that is down has a replica.
-fn wait_even(cluster: &mut Cluster, ids: &[u64]) -> Outcome {
+fn wait_even(cluster: &mut Deployment, ids: &[u64]) -> Outcome {
     cluster.wait("even brokers", |cluster| {
         let brokers: Vec<serde_json::Value> = serde_json::from_str(&cluster.admin("vltava broker list --json")?)?;
         let is_running = |broker: &serde_json::Value| cluster.running().iter().any(|id| broker["broker"] == *id);

@@ -1,6 +1,6 @@
 //! The drill for taking over a Kafka cluster in KRaft mode and rolling back.
 
-use super::cluster::{Cluster, SETTINGS};
+use super::cluster::{Deployment, SETTINGS};
 use super::manual::port;
 use super::{Drill, Outcome};
 use crate::foreign;
@@ -12,7 +12,7 @@ pub const DRILLS: &[Drill] = &[Drill {
     run: takeover,
 }];
 
-fn takeover(cluster: &mut Cluster) -> Outcome {
+fn takeover(cluster: &mut Deployment) -> Outcome {
     install_kafka(cluster)?;
     let (kafka, vltava) = (cluster.documented("kafka-server-start")?, cluster.documented("vltava serve")?);
     let (check, back) = (cluster.documented("takeover config")?, cluster.documented("--back")?);
@@ -58,17 +58,17 @@ fn on(id: u16, command: &str) -> String {
     command.replace("config/", &format!("config/{id}/"))
 }
 
-fn run_on_all(cluster: &Cluster, command: &str) -> Outcome {
+fn run_on_all(cluster: &Deployment, command: &str) -> Outcome {
     (1..=3).try_for_each(|id| cluster.run(&on(id, command)).map(drop))
 }
 
-fn start(cluster: &mut Cluster, command: &str) -> Outcome {
+fn start(cluster: &mut Deployment, command: &str) -> Outcome {
     (1..=3).for_each(|id| cluster.define(id, &on(id, command)));
     cluster.start_all()
 }
 
 /// Writes the start script and formats three combined nodes, whose controller listener has an unusual name.
-fn install_kafka(cluster: &Cluster) -> Outcome {
+fn install_kafka(cluster: &Deployment) -> Outcome {
     let classpath = match &cluster.site.options.kafka {
         Some(classpath) => classpath.clone(),
         None => foreign::install_kafka().map(|()| foreign::classpath())?,

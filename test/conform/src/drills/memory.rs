@@ -1,6 +1,6 @@
 //! The drill for finding a client that exhausts a node's memory, and for reporting a bug.
 
-use super::cluster::Cluster;
+use super::cluster::Deployment;
 use super::manual::port;
 use super::{Drill, Outcome, ensure};
 use std::io::Write;
@@ -13,7 +13,7 @@ pub const DRILLS: &[Drill] = &[Drill {
     run,
 }];
 
-fn run(cluster: &mut Cluster) -> Outcome {
+fn run(cluster: &mut Deployment) -> Outcome {
     cluster.settings += "vltava.memory.bytes=134217728\n";
     cluster.start_three()?;
     let frozen = (0..60).map(|_| freeze(cluster.site.port(port(1)))).collect::<Outcome<Vec<_>>>()?;

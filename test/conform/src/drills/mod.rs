@@ -35,7 +35,7 @@ mod tutorial;
 mod upgrades;
 mod zookeeper;
 
-use cluster::Cluster;
+use cluster::Deployment;
 use options::{Options, USAGE};
 use site::Site;
 use std::rc::Rc;
@@ -65,8 +65,8 @@ pub struct Drill {
     pub covers: &'static [(&'static str, &'static str)],
     /// Whether `--quick`, and so `cargo xtask test --nightly`, runs it. It then needs no release before 0.5, and is skipped where it lacks namespaces.
     pub is_quick: bool,
-    /// Starts a cluster of at least three nodes and leaves it running for [`Cluster::finish`], unless it clears [`Cluster::has_nodes`].
-    pub run: fn(&mut Cluster) -> Outcome,
+    /// Starts a cluster of at least three nodes and leaves it running for [`Deployment::finish`], unless it clears [`Deployment::has_nodes`].
+    pub run: fn(&mut Deployment) -> Outcome,
 }
 
 fn all() -> impl Iterator<Item = &'static Drill> {
@@ -153,7 +153,7 @@ fn run_from(drills: &[&Drill], arguments: &[String]) -> Result<(), String> {
 
 fn run_one(drill: &Drill, options: &Options) -> Outcome<String> {
     let site = Rc::new(Site::new(drill, options)?);
-    let mut cluster = Cluster::new(Rc::clone(&site));
+    let mut cluster = Deployment::new(Rc::clone(&site));
     let outcome = (drill.run)(&mut cluster).and_then(|()| site.manual.check_all_used()).and_then(|()| cluster.finish());
     drop(cluster);
     match outcome {

@@ -1,6 +1,6 @@
 //! The drill for rack awareness: replica placement, keeping and counting traffic within racks, and the loss of a rack.
 
-use super::cluster::{Cluster, voter_command};
+use super::cluster::{Deployment, voter_command};
 use super::manual::swap_nodes;
 use super::{Drill, Outcome, ensure};
 
@@ -20,7 +20,7 @@ pub const DRILLS: &[Drill] = &[Drill {
     run,
 }];
 
-fn run(cluster: &mut Cluster) -> Outcome {
+fn run(cluster: &mut Deployment) -> Outcome {
     cluster.start_three()?;
     let selector = cluster.documented("replica.selector.class")?;
     cluster.settings += &selector;
@@ -65,7 +65,7 @@ fn run(cluster: &mut Cluster) -> Outcome {
     cluster.start_all()
 }
 
-fn reassign(cluster: &mut Cluster) -> Outcome {
+fn reassign(cluster: &mut Deployment) -> Outcome {
     let reassign = "vltava kafka-reassign-partitions --reassignment-json-file plan.json";
     cluster.run(&format!("{reassign} --execute"))?;
     cluster.wait("the reassignment", |cluster| {
@@ -77,14 +77,14 @@ fn reassign(cluster: &mut Cluster) -> Outcome {
 }
 
 /// Brokers 2 and 3 are alone in their racks, so three replicas span all racks if they include both.
-fn spans_racks(cluster: &Cluster, topic: &str) -> Outcome<bool> {
+fn spans_racks(cluster: &Deployment, topic: &str) -> Outcome<bool> {
     let partitions = cluster.query(async |client| Ok(client.topic(topic).await?.partitions))?;
     Ok(partitions.iter().all(|partition| {
         partition.replicas.len() == 3 && partition.replicas.iter().filter(|node| matches!(node.0, 2 | 3)).count() == 2
     }))
 }
 
-fn fetch_from_followers(cluster: &mut Cluster) -> Outcome {
+fn fetch_from_followers(cluster: &mut Deployment) -> Outcome {
     cluster.run("seq -f %g=value 200 | vltava produce orders --key-separator =")?;
     // Without a rack, the consumer reads from the leaders, so that every broker has the counter.
     cluster.run("vltava consume orders --from-beginning --exit-at-end | wc -l")?;
@@ -98,7 +98,7 @@ fn fetch_from_followers(cluster: &mut Cluster) -> Outcome {
     })
 }
 
-fn produce_within_a_rack(cluster: &mut Cluster) -> Outcome {
+fn produce_within_a_rack(cluster: &mut Deployment) -> Outcome {
     let networks = cluster.documented("vltava.rack.networks=")?;
     // Mistake: an address instead of a range.
     cluster.refuse(&networks.replace("/24", ""), "CIDR:RACK")?;
@@ -116,7 +116,7 @@ fn produce_within_a_rack(cluster: &mut Cluster) -> Outcome {
     })
 }
 
-fn prefer_leaders(cluster: &mut Cluster) -> Outcome {
+fn prefer_leaders(cluster: &mut Deployment) -> Outcome {
     let set = "--config vltava.leader.rack=";
     for (change, is_preferred) in [(set, true), ("--delete-config", false), (set, true)] {
         cluster.step(change)?;

@@ -1,6 +1,6 @@
 //! Drills for quorum recovery, backup and restore.
 
-use super::cluster::{Checkpoint, Cluster, voter_command};
+use super::cluster::{Checkpoint, Deployment, voter_command};
 use super::manual::swap_nodes;
 use super::{Drill, Outcome, ensure};
 use std::rc::Rc;
@@ -21,7 +21,7 @@ pub const DRILLS: &[Drill] = &[
 ];
 
 /// The second survivor is one of the first recovery's replacements.
-fn quorum(cluster: &mut Cluster) -> Outcome {
+fn quorum(cluster: &mut Deployment) -> Outcome {
     cluster.start_three()?;
     for (survivor, lost) in [(1, [2, 3]), (2, [1, 3])] {
         let site = Rc::clone(&cluster.site);
@@ -76,7 +76,7 @@ fn quorum(cluster: &mut Cluster) -> Outcome {
 }
 
 /// Flips one bit in the metadata log of a single node, and repairs it.
-pub fn repair_metadata_log(cluster: &mut Cluster) -> Outcome {
+pub fn repair_metadata_log(cluster: &mut Deployment) -> Outcome {
     cluster.stop_all()?;
     cluster.run("LC_ALL=C sed -i 0,/lakes/s//lakeS/ data/1/__cluster_metadata-0/00000000000000000000.log")?;
     let serve = cluster.node(1)?.command.clone();
@@ -90,7 +90,7 @@ pub fn repair_metadata_log(cluster: &mut Cluster) -> Outcome {
 }
 
 /// Takes a backup, then lets the cluster move past it.
-fn back_up(cluster: &mut Cluster) -> Outcome<Checkpoint> {
+fn back_up(cluster: &mut Deployment) -> Outcome<Checkpoint> {
     cluster.stop_all()?;
     cluster.stop_load();
     let checkpoint = cluster.checkpoint();
@@ -101,7 +101,7 @@ fn back_up(cluster: &mut Cluster) -> Outcome<Checkpoint> {
     Ok(checkpoint)
 }
 
-fn in_place(cluster: &mut Cluster) -> Outcome {
+fn in_place(cluster: &mut Deployment) -> Outcome {
     cluster.start_three()?;
     for is_interrupted in [false, true] {
         let backup = back_up(cluster)?;
@@ -134,11 +134,11 @@ fn in_place(cluster: &mut Cluster) -> Outcome {
 }
 
 /// The original and the copy run side by side, each under its own load.
-fn elsewhere(original: &mut Cluster) -> Outcome {
+fn elsewhere(original: &mut Deployment) -> Outcome {
     original.start_three()?;
     let backup = back_up(original)?;
     for has_mistakes in [false, true] {
-        let mut copy = Cluster::new(Rc::clone(&original.site));
+        let mut copy = Deployment::new(Rc::clone(&original.site));
         copy.rewind(&backup);
         copy.step("backup restored")?;
         for id in 1..=3 {

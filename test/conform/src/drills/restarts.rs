@@ -1,6 +1,6 @@
 //! Drills for restarting nodes.
 
-use super::cluster::Cluster;
+use super::cluster::Deployment;
 use super::manual::swap_nodes;
 use super::{Drill, Outcome};
 
@@ -18,7 +18,7 @@ pub const DRILLS: &[Drill] = &[
     },
 ];
 
-fn node(cluster: &mut Cluster) -> Outcome {
+fn node(cluster: &mut Deployment) -> Outcome {
     cluster.start_three()?;
     for is_interrupted in [false, true] {
         let id = cluster.controller()?;
@@ -44,7 +44,7 @@ fn node(cluster: &mut Cluster) -> Outcome {
     Ok(())
 }
 
-fn rolling(cluster: &mut Cluster) -> Outcome {
+fn rolling(cluster: &mut Deployment) -> Outcome {
     cluster.start_three()?;
     let (start, end) = (cluster.documented("start 2 --wait")?, cluster.documented("maintenance end 2")?);
     // The operator changes their mind.

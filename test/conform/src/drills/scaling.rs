@@ -1,6 +1,6 @@
 //! Drills for adding and removing nodes and replicas.
 
-use super::cluster::Cluster;
+use super::cluster::Deployment;
 use super::manual::{port, swap_nodes};
 use super::{Drill, Outcome, ensure, recovery};
 
@@ -24,7 +24,7 @@ pub const DRILLS: &[Drill] = &[
     Drill { name: "shrink", covers: &[(PAGE, "Remove a node")], is_quick: true, run: shrink },
 ];
 
-fn grow(cluster: &mut Cluster) -> Outcome {
+fn grow(cluster: &mut Deployment) -> Outcome {
     cluster.serve(1, &cluster.documented("data/1")?)?;
     cluster.wait_healthy()?;
     cluster.populate()?;
@@ -60,7 +60,7 @@ fn grow(cluster: &mut Cluster) -> Outcome {
     cluster.wait("a clean report", |cluster| cluster.step("doctor")).map(drop)
 }
 
-fn replication_factor(cluster: &mut Cluster) -> Outcome {
+fn replication_factor(cluster: &mut Deployment) -> Outcome {
     cluster.start_three()?;
     let raise = cluster.documented("50MB/s")?;
     let set = |topic: &str, factor: usize| raise.replace("rivers 3", &format!("{topic} {factor}"));
@@ -83,7 +83,7 @@ fn replication_factor(cluster: &mut Cluster) -> Outcome {
     Ok(())
 }
 
-fn unreplicated(cluster: &mut Cluster) -> Outcome {
+fn unreplicated(cluster: &mut Deployment) -> Outcome {
     let settings = cluster.settings.clone();
     cluster.settings += "vltava.version.max=6\n";
     cluster.start_three()?;
@@ -109,7 +109,7 @@ fn unreplicated(cluster: &mut Cluster) -> Outcome {
     cluster.accept_changes(&["brooks", "ponds"])
 }
 
-fn reassign(cluster: &mut Cluster) -> Outcome {
+fn reassign(cluster: &mut Deployment) -> Outcome {
     cluster.start_three()?;
     let documented = cluster.documented("set-replicas")?;
     // Mistake: a broker has not joined yet.
@@ -145,7 +145,7 @@ fn reassign(cluster: &mut Cluster) -> Outcome {
 }
 
 /// Removes two voters from a cluster of five nodes.
-fn shrink(cluster: &mut Cluster) -> Outcome {
+fn shrink(cluster: &mut Deployment) -> Outcome {
     cluster.start_three()?;
     let decommission = cluster.documented("decommission 3$")?;
     // Mistake: no broker is left to take the replicas.
@@ -176,7 +176,7 @@ fn shrink(cluster: &mut Cluster) -> Outcome {
     Ok(())
 }
 
-fn join(cluster: &mut Cluster, id: u16) -> Outcome {
+fn join(cluster: &mut Deployment, id: u16) -> Outcome {
     let listen = port(id);
     cluster.serve(
         id,
@@ -186,7 +186,7 @@ fn join(cluster: &mut Cluster, id: u16) -> Outcome {
 }
 
 /// Runs a command with a low throttle, then kills it and the controller while replicas are being copied.
-fn interrupt_reassignment(cluster: &mut Cluster, command: &str) -> Outcome {
+fn interrupt_reassignment(cluster: &mut Deployment, command: &str) -> Outcome {
     let process = cluster.spawn(&format!("exec {}", command.replace("50MB/s", "50KB/s")))?;
     cluster.wait("a reassignment", |cluster| {
         ensure(!cluster.query(async |client| Ok(client.reassignments().await?))?.is_empty(), process.output())
@@ -199,7 +199,7 @@ fn interrupt_reassignment(cluster: &mut Cluster, command: &str) -> Outcome {
     cluster.progress()
 }
 
-fn wait_replicas(cluster: &mut Cluster, topic: &str, count: usize) -> Outcome {
+fn wait_replicas(cluster: &mut Deployment, topic: &str, count: usize) -> Outcome {
     cluster.wait(&format!("{count} replicas of {topic}"), |cluster| {
         let partitions = cluster.query(async |client| Ok(client.topic(topic).await?.partitions))?;
         let other =

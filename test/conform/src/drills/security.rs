@@ -2,7 +2,7 @@
 //!
 //! Node N runs in `nodeN`, as on a machine of its own. Its files are generated in `secure-N` and installed in `nodeN/secure`.
 
-use super::cluster::{Cluster, SETTINGS, VOTERS};
+use super::cluster::{Deployment, SETTINGS, VOTERS};
 use super::manual::port;
 use super::{Drill, Outcome, ensure, releases};
 
@@ -44,7 +44,7 @@ fn on(id: u16, command: &str) -> String {
     format!("env --chdir node{id} {command}")
 }
 
-fn configure(cluster: &mut Cluster, command: &str) -> Outcome {
+fn configure(cluster: &mut Deployment, command: &str) -> Outcome {
     for id in 1..=3 {
         let listeners = format!("listeners=PLAINTEXT://localhost:{}", port(id));
         let config = format!("node.id={id}\nlog.dirs=data\n{listeners}\ncontroller.quorum.voters={VOTERS}\n{SETTINGS}");
@@ -55,12 +55,12 @@ fn configure(cluster: &mut Cluster, command: &str) -> Outcome {
     Ok(())
 }
 
-fn install(cluster: &Cluster, id: u16) -> Outcome {
+fn install(cluster: &Deployment, id: u16) -> Outcome {
     let files = "{server.properties,broker.pem,authority.pem}";
     cluster.run(&format!("mkdir -p node{id}/secure && cp -u secure-{id}/{files} node{id}/secure")).map(drop)
 }
 
-fn roll(cluster: &mut Cluster, ids: &[u16]) -> Outcome {
+fn roll(cluster: &mut Deployment, ids: &[u16]) -> Outcome {
     for id in ids {
         install(cluster, *id)?;
         cluster.restart(*id)?;
@@ -68,11 +68,11 @@ fn roll(cluster: &mut Cluster, ids: &[u16]) -> Outcome {
     cluster.progress()
 }
 
-fn use_admin(cluster: &mut Cluster) {
+fn use_admin(cluster: &mut Deployment) {
     cluster.client_config = Some(cluster.site.directory.join("secure-1/client.properties"));
 }
 
-fn secure_new(cluster: &mut Cluster) -> Outcome {
+fn secure_new(cluster: &mut Deployment) -> Outcome {
     configure(cluster, SERVE)?;
     for id in 1..=3 {
         // On one machine, the nodes cannot share their ports.
@@ -97,7 +97,7 @@ fn secure_new(cluster: &mut Cluster) -> Outcome {
 }
 
 /// Runs the manual's `vltava secure` for a node, and installs the files.
-fn generate(cluster: &Cluster, id: u16, command: &str) -> Outcome {
+fn generate(cluster: &Deployment, id: u16, command: &str) -> Outcome {
     let command = command.replace(&format!("kafka-{id}.example.com"), "127.0.0.1");
     let command = command.replace("/etc/vltava", &format!("$PWD/node{id}"));
     cluster.run(&command)?;
@@ -106,7 +106,7 @@ fn generate(cluster: &Cluster, id: u16, command: &str) -> Outcome {
     install(cluster, id)
 }
 
-fn secure(cluster: &mut Cluster) -> Outcome {
+fn secure(cluster: &mut Deployment) -> Outcome {
     let plain = "vltava serve --config server.properties";
     let secured = cluster.documented("vltava serve")?.replace("/etc/vltava/", "");
     configure(cluster, plain)?;
@@ -143,11 +143,11 @@ fn secure(cluster: &mut Cluster) -> Outcome {
     cluster.refuse("vltava cluster describe", "")
 }
 
-fn start_secured(cluster: &mut Cluster) -> Outcome {
+fn start_secured(cluster: &mut Deployment) -> Outcome {
     start_secured_by(cluster, &cluster.site.binary.clone())
 }
 
-fn start_secured_by(cluster: &mut Cluster, binary: &std::path::Path) -> Outcome {
+fn start_secured_by(cluster: &mut Deployment, binary: &std::path::Path) -> Outcome {
     configure(cluster, SERVE)?;
     for id in 1..=3 {
         let like = if id == 1 { "" } else { "--like ../secure-1" };
@@ -165,14 +165,14 @@ fn start_secured_by(cluster: &mut Cluster, binary: &std::path::Path) -> Outcome 
 }
 
 /// Waits until each node refuses a client with these options.
-fn wait_refused(cluster: &mut Cluster, options: &str, reason: &str) -> Outcome {
+fn wait_refused(cluster: &mut Deployment, options: &str, reason: &str) -> Outcome {
     (1..=3).try_for_each(|id| {
         let command = format!("vltava topic list --bootstrap localhost:{} {options}", port(id));
         cluster.wait("a refusal", |cluster| cluster.refuse(&command, reason))
     })
 }
 
-fn admin_password(cluster: &mut Cluster) -> Outcome {
+fn admin_password(cluster: &mut Deployment) -> Outcome {
     cluster.run("cp secure-1/client.properties old.properties")?;
     cluster.step("rotate admin-password")?;
     wait_refused(cluster, "--command-config old.properties", "credentials")?;
@@ -196,7 +196,7 @@ fn admin_password(cluster: &mut Cluster) -> Outcome {
     cluster.progress()
 }
 
-fn node_credential(cluster: &mut Cluster) -> Outcome {
+fn node_credential(cluster: &mut Deployment) -> Outcome {
     start_secured(cluster)?;
     cluster.run("(cat secure-1/client.properties; grep ^sasl.jaas secure-1/server.properties) > old.properties")?;
     cluster.run("vltava user list --command-config old.properties")?;
@@ -204,19 +204,19 @@ fn node_credential(cluster: &mut Cluster) -> Outcome {
     wait_refused(cluster, "--command-config old.properties", "credentials")
 }
 
-fn staged(cluster: &Cluster, secret: &str, step: &str) -> Outcome<String> {
+fn staged(cluster: &Deployment, secret: &str, step: &str) -> Outcome<String> {
     Ok(cluster.documented(&format!("--step {step}"))?.replace("node-credential", secret))
 }
 
 /// Runs a step as if it had been interrupted after the first directory, and checks that the next must wait for the rest.
-fn interrupted_step(cluster: &Cluster, secret: &str, [step, next]: [&str; 2]) -> Outcome {
+fn interrupted_step(cluster: &Deployment, secret: &str, [step, next]: [&str; 2]) -> Outcome {
     let command = staged(cluster, secret, step)?;
     cluster.run(&command.replace('*', "1"))?;
     cluster.refuse(&staged(cluster, secret, next)?, &format!("complete --step {step}"))?;
     cluster.run(&command).map(drop)
 }
 
-fn rotate_node_credential(cluster: &mut Cluster) -> Outcome {
+fn rotate_node_credential(cluster: &mut Deployment) -> Outcome {
     cluster.refuse(&cluster.documented("node-credential --step switch")?, "--step add")?;
     interrupted_step(cluster, "node-credential", ["add", "switch"])?;
     roll(cluster, &[1, 2, 3])?;
@@ -235,16 +235,16 @@ fn rotate_node_credential(cluster: &mut Cluster) -> Outcome {
 }
 
 /// Installs a node's files, and waits until it presents that certificate.
-fn reload(cluster: &mut Cluster, id: u16) -> Outcome {
+fn reload(cluster: &mut Deployment, id: u16) -> Outcome {
     install(cluster, id)?;
     let expected = cluster.run(&format!("openssl x509 -in secure-{id}/broker.pem"))?;
     cluster.wait_output(&format!("openssl s_client -connect localhost:{} </dev/null", port(id)), &expected)
 }
 
-fn certificate(cluster: &mut Cluster) -> Outcome {
+fn certificate(cluster: &mut Deployment) -> Outcome {
     start_secured(cluster)?;
     let show =
-        |cluster: &Cluster, what: &str| cluster.run(&format!("openssl x509 -in secure-2/broker.pem -noout {what}"));
+        |cluster: &Deployment, what: &str| cluster.run(&format!("openssl x509 -in secure-2/broker.pem -noout {what}"));
     for _ in 0..2 {
         let (key, names) = (show(cluster, "-pubkey")?, show(cluster, "-subject -ext subjectAltName")?);
         cluster.step("rotate certificate")?;
@@ -259,7 +259,7 @@ fn certificate(cluster: &mut Cluster) -> Outcome {
     cluster.refuse("vltava secure rotate certificate --like other secure-2", "belongs to no certificate")
 }
 
-fn ca(cluster: &mut Cluster) -> Outcome {
+fn ca(cluster: &mut Deployment) -> Outcome {
     cluster.run("cp secure-1/authority.pem old.pem")?;
     interrupted_step(cluster, "ca", ["add", "switch"])?;
     (1..=3).try_for_each(|id| install(cluster, id))?;
@@ -285,7 +285,7 @@ fn ca(cluster: &mut Cluster) -> Outcome {
     cluster.run("vltava secure --config kafka-3.properties --like secure-1 --to added").map(drop)
 }
 
-fn from_release(cluster: &mut Cluster) -> Outcome {
+fn from_release(cluster: &mut Deployment) -> Outcome {
     start_secured_by(cluster, &releases::binary("9a06232", &cluster.site.options)?)?;
     (1..=3).for_each(|id| cluster.define(id, &on(id, SERVE)));
     cluster.stop_all()?;

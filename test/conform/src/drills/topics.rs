@@ -1,6 +1,6 @@
 //! The drill for topic administration, retention and compaction.
 
-use super::cluster::Cluster;
+use super::cluster::Deployment;
 use super::{Drill, Outcome, ensure};
 
 const PAGE: &str = "topics.md";
@@ -20,7 +20,7 @@ pub const DRILLS: &[Drill] = &[Drill {
     run,
 }];
 
-fn run(cluster: &mut Cluster) -> Outcome {
+fn run(cluster: &mut Deployment) -> Outcome {
     cluster.settings += "log.cleaner.backoff.ms=500\n";
     cluster.start_three()?;
     cluster.step("create events")?;
@@ -44,7 +44,7 @@ fn run(cluster: &mut Cluster) -> Outcome {
     cluster.accept_changes(&["profiles"])
 }
 
-fn protection(cluster: &mut Cluster) -> Outcome {
+fn protection(cluster: &mut Deployment) -> Outcome {
     cluster.step("vltava.deletion.protection=true")?;
     cluster.refuse("vltava topic alter __consumer_offsets --partitions 99", "POLICY_VIOLATION")?;
     let lifts = [
@@ -58,7 +58,7 @@ fn protection(cluster: &mut Cluster) -> Outcome {
     cluster.run("vltava config delete --broker default vltava.internal.topics.deletion.protection").map(drop)
 }
 
-fn retention(cluster: &mut Cluster) -> Outcome {
+fn retention(cluster: &mut Deployment) -> Outcome {
     let old = r#"date -d '2 days ago' '+{"value":"old","partition":0,"timestamp":%s000}'"#;
     cluster.run(&format!("{old} | vltava produce events --from-json"))?;
     cluster.run("echo new | vltava produce events --partition 5")?;
@@ -72,7 +72,7 @@ fn retention(cluster: &mut Cluster) -> Outcome {
     cluster.step("retention.ms=").map(drop)
 }
 
-fn compaction(cluster: &mut Cluster) -> Outcome {
+fn compaction(cluster: &mut Deployment) -> Outcome {
     cluster.step("create profiles")?;
     cluster.step("produce profiles")?;
     // Mistake: a record without a key.
@@ -84,7 +84,7 @@ fn compaction(cluster: &mut Cluster) -> Outcome {
     wait_values(cluster, "profiles", "last\nnew\ntombstone\n")
 }
 
-fn wait_values(cluster: &mut Cluster, topic: &str, sorted: &str) -> Outcome {
+fn wait_values(cluster: &mut Deployment, topic: &str, sorted: &str) -> Outcome {
     let consume = format!("vltava consume {topic} --from-beginning --exit-at-end --null-marker tombstone | sort");
     cluster.wait(&format!("{sorted:?} in {topic}"), |cluster| {
         let values = cluster.run(&consume)?;

@@ -1,6 +1,6 @@
 //! The drill for the three-node tutorial.
 
-use super::cluster::Cluster;
+use super::cluster::Deployment;
 use super::{Drill, Outcome, ensure};
 
 const PAGE: &str = "tutorial.md";
@@ -12,7 +12,7 @@ pub const DRILLS: &[Drill] = &[Drill {
     run,
 }];
 
-fn run(cluster: &mut Cluster) -> Outcome {
+fn run(cluster: &mut Deployment) -> Outcome {
     // The reader has only the default settings.
     let settings = std::mem::take(&mut cluster.settings);
     for id in 1..=3 {
@@ -48,7 +48,7 @@ fn run(cluster: &mut Cluster) -> Outcome {
 }
 
 /// Runs a step, which must print exactly the lines of the page that contain `fragments`.
-fn check_output(cluster: &Cluster, step: &str, fragments: &[&str]) -> Outcome {
+fn check_output(cluster: &Deployment, step: &str, fragments: &[&str]) -> Outcome {
     let expected = fragments.iter().map(|fragment| cluster.documented(fragment)).collect::<Outcome<Vec<_>>>()?;
     cluster.run(&format!("{} > records.txt", cluster.documented(step)?))?;
     let output = cluster.run("cat records.txt")?;

@@ -1,6 +1,6 @@
 //! Tiered storage and restore against a real MinIO server.
 
-use conform_suite::drills::cluster::{Cluster, voter_command};
+use conform_suite::drills::cluster::{Deployment, voter_command};
 use conform_suite::drills::options::Options;
 use conform_suite::drills::site::Site;
 use conform_suite::drills::tiering::volume::Volume;
@@ -12,14 +12,14 @@ use std::rc::Rc;
 pub const SERVE: &str = "vltava serve --data-dir data/1 --node-id 1 --listen :9092";
 
 /// Runs `test` with an empty bucket, and with settings for it on every node that the test starts.
-pub fn check(name: &'static str, test: fn(&mut Cluster, &mut Minio) -> Outcome) {
+pub fn check(name: &'static str, test: fn(&mut Deployment, &mut Minio) -> Outcome) {
     check_with(name, BucketKind::Plain, test);
 }
 
-pub fn check_with(name: &'static str, kind: BucketKind, test: fn(&mut Cluster, &mut Minio) -> Outcome) {
+pub fn check_with(name: &'static str, kind: BucketKind, test: fn(&mut Deployment, &mut Minio) -> Outcome) {
     let drill = Drill { name, covers: &[], is_quick: false, run: |_| Ok(()) };
     let site = Rc::new(Site::new(&drill, &Options::default()).expect("a directory and ports are available"));
-    let mut cluster = Cluster::new(Rc::clone(&site));
+    let mut cluster = Deployment::new(Rc::clone(&site));
     let outcome = start_minio_with(&mut cluster, kind).and_then(|mut minio| test(&mut cluster, &mut minio));
     let outcome = outcome.and_then(|()| cluster.check_logs());
     drop(cluster);
@@ -30,7 +30,7 @@ pub fn check_with(name: &'static str, kind: BucketKind, test: fn(&mut Cluster, &
 }
 
 /// One broker with 20 MB of records, most of which are only in the bucket.
-fn tier(cluster: &mut Cluster) -> Outcome<Volume> {
+fn tier(cluster: &mut Deployment) -> Outcome<Volume> {
     cluster.serve(1, SERVE)?;
     cluster.wait_healthy()?;
     let mut volume = Volume::create(cluster, 3)?;
@@ -74,7 +74,7 @@ fn a_failed_start_names_its_cause() {
             (serve.replace("key.id=", "key.id=other"), "InvalidAccessKeyId"),
             (serve.replace(&format!("s3://{BUCKET}"), "s3://absent"), "NoSuchBucket"),
         ];
-        let refuse_all = |cluster: &Cluster, mistakes: &[(String, &str)]| {
+        let refuse_all = |cluster: &Deployment, mistakes: &[(String, &str)]| {
             mistakes.iter().try_for_each(|(command, cause)| {
                 let (has_started, output) = cluster.attempt(&format!("exec {command}"))?;
                 ensure(!has_started && output.contains(cause), format!("expected {cause}: {output}"))?;
@@ -155,7 +155,7 @@ const PRODUCE_NUMBERS: &str =
     "exec vltava produce numbers < <(for number in $(seq 30000); do echo $number || exit; sleep 0.01; done)";
 
 /// Starts three nodes with the topics of `RunningCounts`, and returns its command without the state directory.
-fn prepare_application(cluster: &mut Cluster, guarantee: &str) -> Outcome<String> {
+fn prepare_application(cluster: &mut Deployment, guarantee: &str) -> Outcome<String> {
     conform_suite::foreign::install()?;
     cluster.settings += "offsets.topic.num.partitions=3\ntransaction.state.log.num.partitions=3\n";
     (1..=3).for_each(|id| cluster.define(id, &voter_command(id)));
@@ -171,7 +171,7 @@ fn an_at_least_once_application_loses_no_output_across_a_restore() {
     check("minio-at-least-once", |cluster, minio| {
         let application = prepare_application(cluster, "at_least_once")?;
         let restore = format!("vltava restore {} --data-dir data/1 --node-id 1 --json", minio.options());
-        let uploaded = |cluster: &Cluster, topic: &str| -> Outcome<i64> {
+        let uploaded = |cluster: &Deployment, topic: &str| -> Outcome<i64> {
             let report: serde_json::Value =
                 serde_json::from_str(&cluster.run(&format!("{restore} --quick --topic {topic} 2>/dev/null"))?)?;
             Ok(report["partitions"].as_array().into_iter().flatten().filter_map(|it| it["end"].as_i64()).sum())

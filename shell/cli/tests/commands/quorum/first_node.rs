@@ -1,6 +1,6 @@
 //! The first node of a cluster whose nodes all have `--join` with its address, on an empty disk.
 
-use super::{Cluster, RECORDS};
+use super::{Quorum, RECORDS};
 use std::fs;
 
 const SASL: &str = "security.inter.broker.protocol=SASL_PLAINTEXT
@@ -15,12 +15,12 @@ ssl.keystore.location=secure/broker.pem
 ssl.truststore.type=PEM
 ssl.truststore.location=secure/authority.pem";
 
-fn join(cluster: &Cluster) -> String {
+fn join(cluster: &Quorum) -> String {
     format!("--join {}", cluster.address(1))
 }
 
-fn start_three() -> Cluster {
-    let mut cluster = Cluster::new();
+fn start_three() -> Quorum {
+    let mut cluster = Quorum::new();
     (1..=3).for_each(|node| cluster.start(node, &join(&cluster)));
     cluster.until(|| (2..=3).all(|node| cluster.log(node).contains("votes in the metadata quorum")));
     cluster.await_health();
@@ -47,13 +47,13 @@ fn it_joins_its_cluster_again_as_a_former_leader_or_follower() {
 
 /// Node 1 is the only voter, so its peer never has a leader to name.
 fn check_refusal(protocol: &str, security: &str, reason: &str) {
-    let mut cluster = Cluster::new();
+    let mut cluster = Quorum::new();
     if security == TLS {
         fs::write(cluster.root.join("plain"), format!("listeners=PLAINTEXT://{}\nlog.dirs=1", cluster.address(1)))
             .unwrap();
         cluster.run(1, "secure --config plain --host 127.0.0.1").unwrap();
     }
-    let start = |cluster: &mut Cluster, node: usize| {
+    let start = |cluster: &mut Quorum, node: usize| {
         let settings = format!(
             "node.id={node}\nlog.dirs={node}\nlisteners={protocol}://{}\nvltava.http.listen=none\n\
              controller.quorum.fetch.timeout.ms=1000\n{security}",

@@ -1,20 +1,20 @@
 //! Nodes on empty disks, which may found a cluster only with evidence that there is none.
 
-use super::{Cluster, RECORDS};
+use super::{Quorum, RECORDS};
 use std::fs;
 use std::process::Command;
 use std::time::Duration;
 
 const GIVEN_ID: &str = "--set vltava.cluster.id=given";
 
-fn cluster_id(cluster: &Cluster, node: usize) -> String {
+fn cluster_id(cluster: &Quorum, node: usize) -> String {
     let properties = fs::read_to_string(cluster.root.join(format!("{node}/meta.properties"))).unwrap();
     properties.lines().find_map(|line| line.strip_prefix("cluster.id=")).unwrap().to_owned()
 }
 
 /// Nodes 1 and 2 report that they wait for node 3, and several elections later they still do.
 #[track_caller]
-fn await_waiting(cluster: &Cluster) {
+fn await_waiting(cluster: &Quorum) {
     let waits = |node| (cluster.log(node) + &cluster.health(node)).contains("Waiting for voters: 3. ");
     cluster.until(|| (1..=2).all(waits));
     std::thread::sleep(Duration::from_secs(4));
@@ -22,7 +22,7 @@ fn await_waiting(cluster: &Cluster) {
 }
 
 fn check_two_empty_disks(settings: &str) {
-    let mut cluster = Cluster::new();
+    let mut cluster = Quorum::new();
     let flags = format!("{} {settings}", cluster.voters());
     (1..=3).for_each(|node| cluster.start(node, &flags));
     cluster.await_health();
@@ -30,7 +30,7 @@ fn check_two_empty_disks(settings: &str) {
     cluster.produce();
     (1..=3).for_each(|node| cluster.kill(node));
     let rename =
-        |cluster: &Cluster, from: String, to: String| fs::rename(cluster.root.join(from), cluster.root.join(to));
+        |cluster: &Quorum, from: String, to: String| fs::rename(cluster.root.join(from), cluster.root.join(to));
     for node in 1..=2 {
         rename(&cluster, node.to_string(), format!("unmounted-{node}")).unwrap();
         cluster.start(node, &flags);
@@ -60,7 +60,7 @@ fn a_given_cluster_id_is_no_evidence_of_a_first_start() {
 
 #[test]
 fn the_same_voters_found_another_cluster_with_another_id() {
-    let mut cluster = Cluster::new();
+    let mut cluster = Quorum::new();
     cluster.start_all();
     let first = cluster_id(&cluster, 1);
     (1..=3).for_each(|node| cluster.wipe(node));
@@ -78,7 +78,7 @@ fn the_same_voters_found_another_cluster_with_another_id() {
 
 #[test]
 fn formatting_declares_a_first_start_unless_a_script_always_does_it() {
-    let mut cluster = Cluster::new();
+    let mut cluster = Quorum::new();
     for option in ["--ignore-formatted", ""] {
         for node in 1..=2 {
             let (voters, address) = (cluster.voters().replace("--voters ", ""), cluster.address(node));
@@ -101,7 +101,7 @@ fn formatting_declares_a_first_start_unless_a_script_always_does_it() {
 
 #[test]
 fn lost_voters_that_return_with_their_disks_follow_the_recovered_one() {
-    let mut cluster = Cluster::filled();
+    let mut cluster = Quorum::filled();
     (1..=3).for_each(|node| cluster.kill(node));
     cluster.ok(1, "cluster recover --data-dir 1 --apply");
     cluster.start(1, &cluster.voters());
@@ -141,7 +141,7 @@ const MOUNTS: &str = r#"
 
 #[test]
 fn a_single_node_does_not_start_over_on_an_unmounted_disk() {
-    let cluster = Cluster::new();
+    let cluster = Quorum::new();
     let unshare = |script: &str| {
         let mut command = Command::new("unshare");
         command.args(["--map-root-user", "--mount", "timeout", "120", "bash", "-c", script]);
@@ -172,7 +172,7 @@ fn a_single_node_does_not_start_over_on_an_unmounted_disk() {
 
 #[test]
 fn voters_with_tls_scram_and_acls_found_a_cluster_one_by_one() {
-    let mut cluster = Cluster::new();
+    let mut cluster = Quorum::new();
     let voters = cluster.voters().replace("--voters ", "");
     for node in [3, 1, 2] {
         let settings = format!(
@@ -192,7 +192,7 @@ fn voters_with_tls_scram_and_acls_found_a_cluster_one_by_one() {
 
 #[test]
 fn empty_voters_wait_for_the_restore_of_their_backup() {
-    let mut cluster = Cluster::new();
+    let mut cluster = Quorum::new();
     let bucket = format!("file://{}", cluster.root.join("bucket").display());
     let flags = format!("{} --set vltava.remote.storage.url={bucket}", cluster.voters());
     (1..=3).for_each(|node| cluster.start(node, &flags));

@@ -17,27 +17,28 @@ use std::io::{Read, Write};
 use std::net::{TcpListener, TcpStream};
 use std::process::Command;
 use std::time::{Duration, Instant};
-use vltava_process::{DEADLINE, Scratch, Serve, free_port, vltava};
+use vltava_process::{Cluster, DEADLINE, Scratch, Serve, free_port, vltava};
 
 const RECORDS: usize = 500;
 
-struct Cluster {
+/// Up to three nodes on loopback, and the commands and HTTP requests that the tests send them.
+struct Quorum {
     /// The client ports of nodes 1 to 3, then their HTTP ports.
     ports: Vec<u16>,
-    processes: vltava_process::Cluster,
+    processes: Cluster,
     root: Scratch,
 }
 
-impl Cluster {
-    fn new() -> Cluster {
+impl Quorum {
+    fn new() -> Quorum {
         let ports: Vec<u16> = (0..6).map(|_| free_port()).collect();
         let root = Scratch::new(env!("CARGO_TARGET_TMPDIR"), "quorum");
-        Cluster { root, ports, processes: vltava_process::Cluster::default() }
+        Quorum { root, ports, processes: Cluster::default() }
     }
 
     /// Three voters with a replicated topic, which one survivor can serve alone.
-    fn filled() -> Cluster {
-        let mut cluster = Cluster::new();
+    fn filled() -> Quorum {
+        let mut cluster = Quorum::new();
         cluster.start_all();
         cluster.ok(1, "topic create rivers --partitions 3 --replication-factor 3 --config min.insync.replicas=1");
         cluster.produce();
@@ -152,7 +153,7 @@ impl Cluster {
 
 #[test]
 fn every_disk_is_replaced_in_turn() {
-    let mut cluster = Cluster::filled();
+    let mut cluster = Quorum::filled();
     let join = format!("--join {}", cluster.address(1));
     for (node, flags) in [(3, join.clone()), (2, format!("{join} {}", cluster.voters())), (1, cluster.voters())] {
         cluster.wipe(node);
@@ -166,7 +167,7 @@ fn every_disk_is_replaced_in_turn() {
 
 #[test]
 fn a_replaced_voter_without_its_vote_is_reported() {
-    let mut cluster = Cluster::filled();
+    let mut cluster = Quorum::filled();
     cluster.wipe(3);
     cluster.start(3, &format!("--join {} --set controller.quorum.auto.join.enable=false", cluster.address(1)));
     cluster.until(|| cluster.health(3).contains("remove-voter 3") && cluster.log(3).contains("is ready"));
@@ -178,7 +179,7 @@ fn a_replaced_voter_without_its_vote_is_reported() {
 
 #[test]
 fn a_single_node_recovers_from_a_flipped_bit() {
-    let mut cluster = Cluster::new();
+    let mut cluster = Quorum::new();
     cluster.start(1, "");
     cluster.until(|| cluster.run(1, "topic create rivers --config retention.ms=987654321").is_ok());
     cluster.produce();
@@ -204,7 +205,7 @@ fn a_single_node_recovers_from_a_flipped_bit() {
 
 #[test]
 fn a_lost_majority_is_recovered_from_the_survivor() {
-    let mut cluster = Cluster::filled();
+    let mut cluster = Quorum::filled();
     cluster.ok(1, "topic create single --partitions 3 --replication-factor 1");
     cluster.until(|| cluster.run(1, "topic describe single").is_ok());
     cluster.kill(1);
@@ -228,7 +229,7 @@ fn a_lost_majority_is_recovered_from_the_survivor() {
 
 #[test]
 fn a_node_without_a_quorum_is_not_ready() {
-    let mut cluster = Cluster::new();
+    let mut cluster = Quorum::new();
     cluster.start_all();
     (1..=3).for_each(|node| cluster.kill(node));
     cluster.start(1, &cluster.voters());
@@ -240,8 +241,8 @@ fn a_node_without_a_quorum_is_not_ready() {
 
 #[test]
 fn a_backup_runs_at_new_addresses_beside_the_original() {
-    let mut original = Cluster::filled();
-    let mut copy = Cluster::new();
+    let mut original = Quorum::filled();
+    let mut copy = Quorum::new();
     (1..=3).for_each(|node| original.kill(node));
     let copied = Command::new("cp").args(["-a", "1", "2", "3"]).arg(&*copy.root).current_dir(&*original.root).status();
     assert!(copied.unwrap().success());
@@ -264,7 +265,7 @@ fn a_backup_runs_at_new_addresses_beside_the_original() {
 
 #[test]
 fn one_node_from_a_backup_catches_up_with_the_running_cluster() {
-    let mut cluster = Cluster::filled();
+    let mut cluster = Quorum::filled();
     (1..=3).for_each(|node| cluster.kill(node));
     assert!(Command::new("cp").args(["-a", "3", "backup"]).current_dir(&*cluster.root).status().unwrap().success());
     cluster.start_all();
@@ -283,7 +284,7 @@ fn one_node_from_a_backup_catches_up_with_the_running_cluster() {
 
 #[test]
 fn the_only_replicas_of_a_node_from_a_backup_wait_for_an_operator() {
-    let mut cluster = Cluster::filled();
+    let mut cluster = Quorum::filled();
     cluster.ok(1, "topic create older --replica-assignment 3");
     (1..=3).for_each(|node| cluster.kill(node));
     assert!(Command::new("cp").args(["-a", "3", "backup"]).current_dir(&*cluster.root).status().unwrap().success());
@@ -351,7 +352,7 @@ fn imitate_old_release(address: &str) {
 
 #[test]
 fn a_node_refuses_to_start_beside_an_old_release() {
-    let mut cluster = Cluster::new();
+    let mut cluster = Quorum::new();
     imitate_old_release(&cluster.address(3));
     cluster.start(1, &cluster.voters());
     cluster.await_refusal(1, &format!("{} runs Vltava 0.4 or older", cluster.address(3)));
@@ -360,7 +361,7 @@ fn a_node_refuses_to_start_beside_an_old_release() {
 
 #[test]
 fn a_voter_refuses_to_run_beside_an_outdated_kafka() {
-    let mut cluster = Cluster::new();
+    let mut cluster = Quorum::new();
     cluster.start(1, &format!("{} --set vltava.cluster.id=given", cluster.voters()));
     cluster.until(|| cluster.health(1).contains("no_controller"));
     imitate_kafka(&cluster.address(3));
@@ -372,7 +373,7 @@ fn a_voter_refuses_to_run_beside_an_outdated_kafka() {
 
 #[test]
 fn join_never_serves_a_cluster_of_its_own() {
-    let mut cluster = Cluster::new();
+    let mut cluster = Quorum::new();
     let join = format!("--join {}", cluster.address(1));
     cluster.start(3, &format!("{join} {}", cluster.voters()));
     cluster.until(|| cluster.log(3).contains("waiting for a bootstrap server to respond"));
@@ -386,7 +387,7 @@ fn join_never_serves_a_cluster_of_its_own() {
 
 #[test]
 fn replicas_without_their_metadata_stop_the_start() {
-    let mut cluster = Cluster::new();
+    let mut cluster = Quorum::new();
     cluster.start(1, "--set metadata.log.dir=metadata");
     cluster.until(|| cluster.log(1).contains("is ready"));
     cluster.ok(1, "topic create rivers");
@@ -400,7 +401,7 @@ fn replicas_without_their_metadata_stop_the_start() {
 
 #[test]
 fn the_rollback_check_repairs_a_wrong_listener_name() {
-    let mut cluster = Cluster::new();
+    let mut cluster = Quorum::new();
     cluster.start(1, "");
     cluster.until(|| cluster.log(1).contains("is ready"));
     cluster.ok(1, "topic create rivers");
@@ -418,7 +419,7 @@ fn the_rollback_check_repairs_a_wrong_listener_name() {
 
 #[test]
 fn takeover_suggests_no_file_for_a_node_configured_by_the_environment() {
-    let mut cluster = Cluster::new();
+    let mut cluster = Quorum::new();
     cluster.start(1, "");
     cluster.until(|| cluster.log(1).contains("is ready"));
     cluster.kill(1);

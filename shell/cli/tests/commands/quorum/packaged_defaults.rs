@@ -1,11 +1,11 @@
 //! The defaults of the images and of the Debian package yield to the user's settings, and no data is left behind.
 
-use super::Cluster;
+use super::Quorum;
 use std::fs;
 use std::time::{Duration, UNIX_EPOCH};
 
 /// What `serve --dry-run` prints.
-fn plan(cluster: &Cluster, flags: &str, variables: &str) -> String {
+fn plan(cluster: &Quorum, flags: &str, variables: &str) -> String {
     let variables = variables.split(' ').filter_map(|pair| pair.split_once('='));
     let output = cluster.command(&format!("serve --dry-run {flags}")).envs(variables).output().unwrap();
     String::from_utf8([output.stdout, output.stderr].concat()).unwrap()
@@ -13,7 +13,7 @@ fn plan(cluster: &Cluster, flags: &str, variables: &str) -> String {
 
 #[test]
 fn the_drop_in_images_yield_to_variables_and_files() {
-    let cluster = Cluster::new();
+    let cluster = Quorum::new();
     fs::write(cluster.root.join("file"), "log.dir=mine").unwrap();
     for image in ["apache", "confluent", "bitnami"] {
         for (flags, variables) in [
@@ -29,7 +29,7 @@ fn the_drop_in_images_yield_to_variables_and_files() {
 
 #[test]
 fn serve_takes_the_arguments_of_kafka_server_start() {
-    let cluster = Cluster::new();
+    let cluster = Quorum::new();
     fs::write(cluster.root.join("file"), "log.dirs=mine").unwrap();
     assert!(plan(&cluster, "file", "").starts_with("mine"));
     assert!(plan(&cluster, "file --override log.dirs=other", "").starts_with("other"));
@@ -39,7 +39,7 @@ fn serve_takes_the_arguments_of_kafka_server_start() {
 
 #[test]
 fn a_variable_that_was_overridden_does_not_abandon_the_data() {
-    let cluster = Cluster::new();
+    let cluster = Quorum::new();
     let packaged = include_str!("../../../../../packaging/server.properties");
     fs::write(cluster.root.join("file"), packaged.replace("/var/lib/vltava", "packaged")).unwrap();
     let check = |flags: &str, expected: &str| {
@@ -74,7 +74,7 @@ fn a_variable_that_was_overridden_does_not_abandon_the_data() {
 
 #[test]
 fn the_default_image_does_not_ignore_a_request_for_authentication() {
-    let cluster = Cluster::new();
+    let cluster = Quorum::new();
     let image = format!("VLTAVA_IMAGE_DATA_DIR={}/image KAFKA_LISTENERS=SASL_PLAINTEXT://:1", cluster.root.display());
     let refused = plan(&cluster, "--data-dir mine", &image);
     assert!(refused.contains("refusing to listen without authentication"), "{refused}");

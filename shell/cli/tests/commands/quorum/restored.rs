@@ -1,12 +1,12 @@
 //! Clusters that are restored from a bucket at new addresses, with settings that still describe the original.
 
-use super::{Cluster, RECORDS};
+use super::{Quorum, RECORDS};
 use std::fs;
 use std::net::TcpListener;
 
 /// A cluster whose records are uploaded, and the flags that all of its nodes share, apart from the voters.
-fn original() -> (Cluster, String) {
-    let mut cluster = Cluster::new();
+fn original() -> (Quorum, String) {
+    let mut cluster = Quorum::new();
     let file = cluster.root.join("shared");
     let settings = format!(
         "vltava.remote.storage.url=file://{}/bucket\nvltava.remote.upload.interval.ms=200\n\
@@ -24,14 +24,14 @@ fn original() -> (Cluster, String) {
     (cluster, shared)
 }
 
-fn restore(shared: &str, mode: &str) -> Cluster {
-    let copy = Cluster::new();
+fn restore(shared: &str, mode: &str) -> Quorum {
+    let copy = Quorum::new();
     copy.run(1, &format!("restore {shared} --data-dir 1 {mode}")).unwrap();
     copy
 }
 
 /// Node 2 starts before the node that it joins.
-fn form(copy: &mut Cluster, flags: &str) {
+fn form(copy: &mut Quorum, flags: &str) {
     let joining = format!("{flags} --join {}", copy.address(1));
     copy.start(2, &joining);
     copy.until(|| copy.log(2).contains("waiting for a bootstrap server"));
@@ -41,14 +41,14 @@ fn form(copy: &mut Cluster, flags: &str) {
     copy.await_records(2, RECORDS);
 }
 
-fn restart(copy: &mut Cluster, flags: &str) {
+fn restart(copy: &mut Quorum, flags: &str) {
     (1..=3).for_each(|node| copy.kill(node));
     (1..=3).for_each(|node| copy.start(node, flags));
     copy.until(|| (1..=3).all(|node| copy.log(node).contains("is ready")));
     copy.await_records(3, RECORDS);
 }
 
-fn bootstrap_servers(cluster: &Cluster) -> String {
+fn bootstrap_servers(cluster: &Quorum) -> String {
     format!("--set controller.quorum.bootstrap.servers={},{}", cluster.address(1), cluster.address(3))
 }
 
@@ -110,7 +110,7 @@ fn a_rehearsal_takes_no_place_in_the_running_original() {
 
 #[test]
 fn a_broker_with_zookeeper_joins_no_other_quorum() {
-    let mut cluster = Cluster::new();
+    let mut cluster = Quorum::new();
     cluster.start(1, "");
     for join in [format!("--join {}", cluster.address(1)), bootstrap_servers(&cluster)] {
         cluster.start(2, &format!("{join} --set zookeeper.connect={}", cluster.address(3)));

@@ -1,10 +1,10 @@
 //! The settings that give a node its identity, role, addresses and directories.
 
-use super::Cluster;
+use super::Quorum;
 
 #[test]
 fn configuration_files_alone_form_a_cluster() {
-    let mut cluster = Cluster::new();
+    let mut cluster = Quorum::new();
     let [one, two, three] = [1, 2, 3].map(|node| cluster.address(node));
     let files = [
         format!(
@@ -43,7 +43,7 @@ fn configuration_files_alone_form_a_cluster() {
 
 #[test]
 fn replicated_appends_wait_for_write_back_above_the_dirty_limit() {
-    let mut cluster = Cluster::new();
+    let mut cluster = Quorum::new();
     let flags = format!("{} --set vltava.log.dirty.bytes.max=1", cluster.voters());
     (1..=3).for_each(|node| cluster.start(node, &flags));
     cluster.await_health();

@@ -1,16 +1,16 @@
 //! Log directories that are removed or unmounted under a running node.
 
-use super::Cluster;
+use super::Quorum;
 use std::fs;
 use std::time::{Duration, Instant};
 
 /// One node with the metadata log in `1`, and records in `1` and `extra`.
-fn start() -> Cluster {
+fn start() -> Quorum {
     start_with("")
 }
 
-fn start_with(flags: &str) -> Cluster {
-    let mut cluster = Cluster::new();
+fn start_with(flags: &str) -> Quorum {
+    let mut cluster = Quorum::new();
     let (address, http) = (cluster.address(1), cluster.ports[3]);
     let listen = format!("--listen {address} --set vltava.http.listen=127.0.0.1:{http}");
     cluster.spawn(1, &format!("--data-dir 1,extra {listen} {flags}"));
@@ -22,12 +22,12 @@ fn start_with(flags: &str) -> Cluster {
 }
 
 /// Leaves an empty directory, like the mount point of an unmounted disk.
-fn unmount(cluster: &Cluster, directory: &str) {
+fn unmount(cluster: &Quorum, directory: &str) {
     fs::rename(cluster.root.join(directory), cluster.root.join("unmounted")).unwrap();
     fs::create_dir(cluster.root.join(directory)).unwrap();
 }
 
-fn errors(cluster: &Cluster) -> Vec<bool> {
+fn errors(cluster: &Quorum) -> Vec<bool> {
     let listed = cluster.ok(1, "broker log-dirs");
     listed.lines().skip(1).map(|line| line.contains("KAFKA_STORAGE_ERROR")).collect()
 }

@@ -1,6 +1,6 @@
 //! Gives a cluster a history and a load, and verifies that it still has everything that it acknowledged.
 
-use super::Cluster;
+use super::Deployment;
 use crate::drills::ledger::Ledger;
 use crate::drills::load::{GROUP, PARTITIONS, TOPICS, TRANSACTIONAL_ID};
 use crate::drills::snapshot::{self, Snapshot};
@@ -10,7 +10,7 @@ use crate::drills::{Outcome, ensure};
 #[derive(Clone)]
 pub struct Checkpoint(Ledger, Snapshot);
 
-impl Cluster {
+impl Deployment {
     /// Creates topics, records, offsets, ACLs, a user and a quota, and starts the load on `rivers` and `payments`.
     pub fn populate(&mut self) -> Outcome {
         let replicas = self.nodes.len().min(3);

@@ -17,7 +17,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::rc::Rc;
 use vltava_client::{AdminConfig, Client};
-use vltava_process::{Process, tail};
+use vltava_process::{Cluster, Process, tail};
 
 pub const VOTERS: &str = "1@localhost:9092,2@localhost:9192,3@localhost:9292";
 
@@ -46,10 +46,11 @@ impl Node {
     }
 }
 
-pub struct Cluster {
+/// A cluster as an operator runs it: its nodes, the load of its applications, and the contents that it must keep.
+pub struct Deployment {
     /// How each node starts. Stop a node before removing it.
     pub nodes: BTreeMap<u16, Node>,
-    pub processes: vltava_process::Cluster<u16>,
+    pub processes: Cluster<u16>,
     /// Lines of `key=value`, passed in the environment to nodes that have no `--config`.
     pub settings: String,
     /// The properties file of all clients, once the cluster requires authentication.
@@ -69,12 +70,12 @@ pub struct Cluster {
     pub site: Rc<Site>,
 }
 
-impl Cluster {
+impl Deployment {
     #[must_use]
-    pub fn new(site: Rc<Site>) -> Cluster {
-        Cluster {
+    pub fn new(site: Rc<Site>) -> Deployment {
+        Deployment {
             nodes: BTreeMap::new(),
-            processes: vltava_process::Cluster::default(),
+            processes: Cluster::default(),
             settings: SETTINGS.to_owned(),
             client_config: None,
             has_all_features: true,

@@ -1,6 +1,6 @@
 //! The conditions that drills wait for.
 
-use super::Cluster;
+use super::Deployment;
 use crate::drills::{DEADLINE, Outcome, ensure};
 use crate::mixed::Implementation;
 use std::io::{Read, Write};
@@ -20,9 +20,9 @@ const TOLERATED: [&str; 8] = [
     "retention_paused:",
 ];
 
-impl Cluster {
+impl Deployment {
     /// Retries `check` until it succeeds. Fails at the deadline, or as soon as a node exits.
-    pub fn wait<T>(&mut self, what: &str, mut check: impl FnMut(&mut Cluster) -> Outcome<T>) -> Outcome<T> {
+    pub fn wait<T>(&mut self, what: &str, mut check: impl FnMut(&mut Deployment) -> Outcome<T>) -> Outcome<T> {
         self.site.note(&format!("waiting for {what}"));
         let (start, mut reported) = (Instant::now(), String::new());
         loop {

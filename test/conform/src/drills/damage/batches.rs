@@ -1,7 +1,7 @@
 //! Finds the batches of a replica on disk, and damages them.
 
 use crate::drills::Outcome;
-use crate::drills::cluster::Cluster;
+use crate::drills::cluster::Deployment;
 use std::fs::{self, File};
 use std::ops::RangeInclusive;
 use std::os::unix::fs::FileExt;
@@ -26,11 +26,11 @@ pub struct Batch {
 
 impl Batch {
     /// The batches of a node's replica of partition 0, which must be intact.
-    pub fn all(cluster: &Cluster, id: u16, topic: &str) -> Outcome<Vec<Batch>> {
+    pub fn all(cluster: &Deployment, id: u16, topic: &str) -> Outcome<Vec<Batch>> {
         Batch::in_directory(cluster, &format!("data/{id}/{topic}-0"))
     }
 
-    pub fn in_directory(cluster: &Cluster, directory: &str) -> Outcome<Vec<Batch>> {
+    pub fn in_directory(cluster: &Deployment, directory: &str) -> Outcome<Vec<Batch>> {
         let mut batches = Vec::new();
         for name in cluster.run(&format!("ls {directory}/*.log"))?.lines() {
             let segment = cluster.site.directory.join(name);
@@ -46,7 +46,7 @@ impl Batch {
         Ok(batches)
     }
 
-    pub fn containing(cluster: &Cluster, id: u16, topic: &str, offset: u64) -> Outcome<Batch> {
+    pub fn containing(cluster: &Deployment, id: u16, topic: &str, offset: u64) -> Outcome<Batch> {
         let found = Batch::all(cluster, id, topic)?.into_iter().find(|batch| batch.offsets.contains(&offset));
         Ok(found.ok_or_else(|| format!("{topic}-0 on node {id} has no offset {offset}"))?)
     }

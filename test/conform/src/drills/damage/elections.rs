@@ -2,11 +2,11 @@
 
 use super::batches::{Batch, Field};
 use super::{check_healed, check_numbers, create, leader, ponds, wait_reported};
-use crate::drills::cluster::{Cluster, voter_command};
+use crate::drills::cluster::{Deployment, voter_command};
 use crate::drills::{Outcome, ensure};
 
 /// A flipped bit in the last batch looks like a torn write, although the batch was fsynced and acknowledged.
-pub fn last_batch(cluster: &mut Cluster) -> Outcome {
+pub fn last_batch(cluster: &mut Deployment) -> Outcome {
     create(cluster, "wells", 900, "--config flush.messages=1")?;
     for order in [[1, 2, 3], [3, 1, 2]] {
         kill_all(cluster)?;
@@ -18,7 +18,7 @@ pub fn last_batch(cluster: &mut Cluster) -> Outcome {
 }
 
 /// The last in-sync replica returns without its directory or its disk, with and without eligible leader replicas.
-pub fn emptied(cluster: &mut Cluster) -> Outcome {
+pub fn emptied(cluster: &mut Deployment) -> Outcome {
     create(cluster, "ponds", 99, "")?;
     for has_elr in [true, false] {
         if !has_elr {
@@ -36,7 +36,7 @@ pub fn emptied(cluster: &mut Cluster) -> Outcome {
 }
 
 /// Node 3 is empty, and node 2 may have records that node 1 lacks. Node 2 returns in time only in the first round.
-pub fn waiting(cluster: &mut Cluster) -> Outcome {
+pub fn waiting(cluster: &mut Deployment) -> Outcome {
     create(cluster, "ponds", 99, "")?;
     let (dry_run, elect) = (ponds(cluster, "--dry-run")?, ponds(cluster, "--unclean$")?);
     for is_given_up in [false, true] {
@@ -59,7 +59,7 @@ pub fn waiting(cluster: &mut Cluster) -> Outcome {
 }
 
 /// Each node loses another part of what it had not fsynced. Only node 1 keeps all of `ponds`, and none all of `pools`.
-pub fn power_loss(cluster: &mut Cluster) -> Outcome {
+pub fn power_loss(cluster: &mut Deployment) -> Outcome {
     let namespace = "unshare --map-root-user --mount";
     cluster.run(&format!("{namespace} true"))?;
     create(cluster, "ponds", 900, "")?;
@@ -84,7 +84,7 @@ pub fn power_loss(cluster: &mut Cluster) -> Outcome {
 }
 
 /// Pauses the nodes first, so that none of them sees another fail.
-fn kill_all(cluster: &mut Cluster) -> Outcome {
+fn kill_all(cluster: &mut Deployment) -> Outcome {
     for id in 1..=3 {
         cluster.process(id)?.signal("STOP")?;
     }
@@ -92,12 +92,12 @@ fn kill_all(cluster: &mut Cluster) -> Outcome {
 }
 
 /// Leaves node 3 as the last in-sync replica.
-fn stop_in_order(cluster: &mut Cluster) -> Outcome {
+fn stop_in_order(cluster: &mut Deployment) -> Outcome {
     (1..=3).try_for_each(|id| cluster.stop(&[id]))
 }
 
 /// The last node starts once the others serve clients.
-fn start_in_order(cluster: &mut Cluster, [first, second, last]: [u16; 3]) -> Outcome {
+fn start_in_order(cluster: &mut Deployment, [first, second, last]: [u16; 3]) -> Outcome {
     [first, second].into_iter().try_for_each(|id| cluster.start(id))?;
     [first, second].into_iter().try_for_each(|id| cluster.wait_log(id, "is ready"))?;
     cluster.start(last)

@@ -2,7 +2,7 @@
 
 use super::batches::Batch;
 use super::{check_healed, create, elect_preferred};
-use crate::drills::cluster::{Cluster, voter_command};
+use crate::drills::cluster::{Deployment, voter_command};
 use crate::drills::{Outcome, ensure, faketime};
 use std::time::{Duration, Instant, SystemTime};
 use vltava_client::{ProducerOptions, ProducerRecord};
@@ -12,7 +12,7 @@ const EXPOSURE: Duration = Duration::from_secs(8);
 const TRANSACTIONAL_ID: &str = "keeper";
 
 /// A leader's clock is set ahead by more than the retention, and it restarts like that. Then all clocks step back during a transaction.
-pub fn wrong_clock(cluster: &mut Cluster) -> Outcome {
+pub fn wrong_clock(cluster: &mut Deployment) -> Outcome {
     cluster.settings += "log.retention.check.interval.ms=1000\nauto.leader.rebalance.enable=false\n";
     cluster.settings += "transaction.abort.timed.out.transaction.cleanup.interval.ms=1000\n";
     for id in 1..=3 {
@@ -48,7 +48,7 @@ pub fn wrong_clock(cluster: &mut Cluster) -> Outcome {
     cluster.accept_changes(&["pools"])
 }
 
-fn lead_with_wrong_clock(cluster: &mut Cluster) -> Outcome {
+fn lead_with_wrong_clock(cluster: &mut Deployment) -> Outcome {
     elect_preferred(cluster, "ponds")?;
     let start = Instant::now();
     while start.elapsed() < EXPOSURE {
@@ -62,12 +62,12 @@ fn lead_with_wrong_clock(cluster: &mut Cluster) -> Outcome {
     ensure(seconds.abs_diff(30 * 86_400) < 10, format!("the metric shows a skew of {seconds} s"))
 }
 
-fn set_clock(cluster: &Cluster, id: u16, offset: &str) -> Outcome {
+fn set_clock(cluster: &Deployment, id: u16, offset: &str) -> Outcome {
     cluster.run(&format!("echo {offset} > clock && mv clock clock-{id}")).map(drop)
 }
 
 /// Node 3 misses a tombstone and an abort marker, stays away for longer than `delete.retention.ms`, and then leads.
-pub fn stale_follower(cluster: &mut Cluster) -> Outcome {
+pub fn stale_follower(cluster: &mut Deployment) -> Outcome {
     cluster.settings += "log.cleaner.backoff.ms=500\n";
     cluster.start_three()?;
     let configs = "cleanup.policy=compact delete.retention.ms=1000 segment.ms=500 min.cleanable.dirty.ratio=0.01";
@@ -101,7 +101,7 @@ pub fn stale_follower(cluster: &mut Cluster) -> Outcome {
 }
 
 /// The new record closes the active segment, so that it can be compacted.
-fn append_and_read(cluster: &Cluster) -> Outcome<String> {
+fn append_and_read(cluster: &Deployment) -> Outcome<String> {
     cluster.admin("echo 1 | vltava produce ponds --key filler")?;
     cluster.admin("vltava consume ponds --from-beginning --exit-at-end --read-committed --format %k=%v")
 }
@@ -113,7 +113,7 @@ enum Transaction {
 }
 
 /// Writes one record in a transaction.
-fn transact(cluster: &Cluster, topic: &str, transaction: Transaction) -> Outcome {
+fn transact(cluster: &Deployment, topic: &str, transaction: Transaction) -> Outcome {
     let (key, transaction_timeout_ms) = match transaction {
         Transaction::Open { timeout_ms } => ("open", timeout_ms),
         Transaction::Committed => ("committed", 60_000),

@@ -7,7 +7,7 @@ mod elections;
 mod expiry;
 mod repairs;
 
-use super::cluster::Cluster;
+use super::cluster::Deployment;
 use super::disks::VERIFY;
 use super::{Drill, Outcome, ensure, zookeeper};
 
@@ -55,12 +55,12 @@ pub const DRILLS: &[Drill] = &[
     },
 ];
 
-fn on_three(cluster: &mut Cluster, scenario: fn(&mut Cluster) -> Outcome) -> Outcome {
+fn on_three(cluster: &mut Deployment, scenario: fn(&mut Deployment) -> Outcome) -> Outcome {
     cluster.start_three()?;
     scenario(cluster)
 }
 
-fn with_zookeeper(cluster: &mut Cluster) -> Outcome {
+fn with_zookeeper(cluster: &mut Deployment) -> Outcome {
     zookeeper::define_brokers(cluster)?;
     cluster.start_all()?;
     cluster.populate()?;
@@ -70,7 +70,7 @@ fn with_zookeeper(cluster: &mut Cluster) -> Outcome {
 }
 
 /// Creates a partition whose records must survive from now on. They are the numbers from 1, about 16 per batch and 1,000 per segment.
-fn create(cluster: &mut Cluster, topic: &str, records: u32, options: &str) -> Outcome {
+fn create(cluster: &mut Deployment, topic: &str, records: u32, options: &str) -> Outcome {
     let configs = "--config min.insync.replicas=2 --config segment.bytes=1048576";
     cluster.admin(&format!("vltava topic create {topic} --replica-assignment 3:1:2 {configs} {options}"))?;
     cluster.wait_healthy()?;
@@ -79,7 +79,7 @@ fn create(cluster: &mut Cluster, topic: &str, records: u32, options: &str) -> Ou
 }
 
 /// Requires that the cluster heals by itself, that the replicas are identical, and that node 3 serves every record.
-fn check_healed(cluster: &mut Cluster, topic: &str) -> Outcome {
+fn check_healed(cluster: &mut Deployment, topic: &str) -> Outcome {
     cluster.wait_healthy()?;
     let log = |id| format!("<(cat data/{id}/{topic}-0/*.log)");
     let compare = format!("cmp {} {} && cmp {} {}", log(1), log(2), log(1), log(3));
@@ -89,31 +89,31 @@ fn check_healed(cluster: &mut Cluster, topic: &str) -> Outcome {
 }
 
 /// Requires that the topic has lost all but the records that `expected` prints, and accepts that.
-fn check_numbers(cluster: &mut Cluster, topic: &str, expected: &str) -> Outcome {
+fn check_numbers(cluster: &mut Deployment, topic: &str, expected: &str) -> Outcome {
     let compare = format!("cmp <({expected}) <(vltava consume {topic} --from-beginning --exit-at-end)");
     cluster.wait("the remaining records", |cluster| cluster.run(&compare))?;
     cluster.accept_changes(&[topic])
 }
 
 /// The documented command, for `ponds` instead of `lakes`.
-fn ponds(cluster: &Cluster, fragment: &str) -> Outcome<String> {
+fn ponds(cluster: &Deployment, fragment: &str) -> Outcome<String> {
     Ok(cluster.documented(fragment)?.replace("lakes", "ponds"))
 }
 
-fn elect_preferred(cluster: &mut Cluster, topic: &str) -> Outcome {
+fn elect_preferred(cluster: &mut Deployment, topic: &str) -> Outcome {
     cluster.wait("node 3 to lead", |cluster| {
         cluster.admin(&format!("vltava cluster elect-leaders {topic}"))?;
         ensure(leader(cluster, topic)? == Some(3), "it does not")
     })
 }
 
-fn leader(cluster: &Cluster, topic: &str) -> Outcome<Option<i32>> {
+fn leader(cluster: &Deployment, topic: &str) -> Outcome<Option<i32>> {
     let partitions = cluster.query(async |client| Ok(client.topic(topic).await?.partitions))?;
     Ok(partitions.first().ok_or("the topic has no partition")?.leader.map(|leader| leader.0))
 }
 
 /// Waits until some running node's `/health` contains all of `texts`.
-fn wait_reported(cluster: &mut Cluster, texts: &[&str]) -> Outcome {
+fn wait_reported(cluster: &mut Deployment, texts: &[&str]) -> Outcome {
     let health = cluster.wait(&format!("{texts:?} in /health"), |cluster| {
         let health = cluster.running().into_iter().map(|id| cluster.health(id)).collect::<Outcome<String>>()?;
         let is_reported = health.lines().any(|line| texts.iter().all(|text| line.contains(text)));

@@ -2,14 +2,14 @@
 
 use super::batches::{Batch, Field};
 use super::{check_healed, check_numbers, create, leader, ponds, wait_reported};
-use crate::drills::cluster::Cluster;
+use crate::drills::cluster::Deployment;
 use crate::drills::{Outcome, disks, ensure};
 
 const RECORDS: u32 = 3000;
 const FETCHED: &str = "vltava_repair_fetched_bytes";
 
 /// A stopped node loses a segment in the middle, then its first, then its last.
-pub fn lost_segments(cluster: &mut Cluster) -> Outcome {
+pub fn lost_segments(cluster: &mut Deployment) -> Outcome {
     create(cluster, "pools", RECORDS, "")?;
     for (index, is_killed) in [(1, false), (0, false), (-1, false), (1, true), (0, true)] {
         if is_killed { cluster.kill(3) } else { cluster.stop(&[3]) }?;
@@ -21,7 +21,7 @@ pub fn lost_segments(cluster: &mut Cluster) -> Outcome {
 }
 
 /// Bits flip in the closed segments of running nodes.
-pub fn bit_rot(cluster: &mut Cluster) -> Outcome {
+pub fn bit_rot(cluster: &mut Deployment) -> Outcome {
     create(cluster, "ponds", RECORDS, "")?;
     let scrub = ponds(cluster, "broker scrub")?;
     cluster.wait_output(&scrub, "found no damage in 3 replicas")?;
@@ -52,7 +52,7 @@ pub fn bit_rot(cluster: &mut Cluster) -> Outcome {
 }
 
 /// The same batch is damaged on every replica, and the operator gives up exactly that batch.
-pub fn all_copies(cluster: &mut Cluster) -> Outcome {
+pub fn all_copies(cluster: &mut Deployment) -> Outcome {
     create(cluster, "ponds", RECORDS, "")?;
     let (first, last) = Batch::containing(cluster, 3, "ponds", 400)?.offsets.into_inner();
     (1..=3).try_for_each(|id| Batch::containing(cluster, id, "ponds", first)?.flip_bit(Field::Records))?;
@@ -76,7 +76,7 @@ pub fn all_copies(cluster: &mut Cluster) -> Outcome {
 }
 
 /// An only replica loses its first segment, which is restored. Then two bits flip, and the operator gives those batches up.
-pub fn only_replica(cluster: &mut Cluster) -> Outcome {
+pub fn only_replica(cluster: &mut Deployment) -> Outcome {
     cluster.admin("vltava topic create ponds --replica-assignment 3 --config segment.bytes=1048576")?;
     cluster.admin(&format!("seq -f %01000g {} | vltava produce ponds -X batch.size=16384", RECORDS - 1))?;
     cluster.run("mkdir backup && mv data/3/ponds-0/00000000000000000000.* backup")?;
@@ -116,7 +116,7 @@ pub fn only_replica(cluster: &mut Cluster) -> Outcome {
 }
 
 /// Each node in turn has flipped bits in the metadata log and in the coordinators' logs.
-pub fn internal_logs(cluster: &mut Cluster) -> Outcome {
+pub fn internal_logs(cluster: &mut Deployment) -> Outcome {
     for id in [3, 2, 1] {
         cluster.stop(&[id])?;
         let mut damaged = 0;

@@ -13,7 +13,7 @@ mod readers;
 mod replication;
 mod retention;
 
-use super::cluster::Cluster;
+use super::cluster::Deployment;
 use super::network::Network;
 use super::{Drill, Outcome, ensure, faketime};
 use checks::{Checks, Promise};
@@ -41,7 +41,7 @@ const SCENARIOS: [(&str, Scenario); 7] = [
     ("exposure", exposure::run),
 ];
 
-fn run(cluster: &mut Cluster) -> Outcome {
+fn run(cluster: &mut Deployment) -> Outcome {
     cluster.has_nodes = false;
     faketime::library()?;
     let site = &cluster.site;

@@ -4,7 +4,7 @@ use super::layout::{BROKERS, Layout, Variant};
 use super::progress::Progress;
 use super::security;
 use crate::chaos::now;
-use crate::drills::cluster::Cluster;
+use crate::drills::cluster::Deployment;
 use crate::drills::manual::port;
 use crate::drills::{Outcome, ensure};
 use crate::foreign;
@@ -26,7 +26,7 @@ pub struct Clients {
 }
 
 impl Clients {
-    pub fn start(cluster: &mut Cluster, layout: &Layout) -> Outcome<Clients> {
+    pub fn start(cluster: &mut Deployment, layout: &Layout) -> Outcome<Clients> {
         let create = "vltava topic create --partitions 3 --replication-factor 3 --config min.insync.replicas=2";
         cluster.admin(&format!("{create} {EVENTS} {ORDERS} live-counts"))?;
         let compacted = [
@@ -78,13 +78,13 @@ impl Clients {
     }
 
     /// Waits until every client has made progress in every partition.
-    pub fn wait_progress(&mut self, cluster: &mut Cluster) -> Outcome {
+    pub fn wait_progress(&mut self, cluster: &mut Deployment) -> Outcome {
         let names = self.names().into_iter().map(str::to_owned);
         self.wait_for(cluster, &names.collect::<Vec<_>>())
     }
 
     /// Replaces a member of each group, and waits until the new ones receive records and the compacted topic has been compared.
-    pub fn start_round(&mut self, cluster: &mut Cluster, round: u32) -> Outcome {
+    pub fn start_round(&mut self, cluster: &mut Deployment, round: u32) -> Outcome {
         // The clients must not read a partial file.
         std::fs::write(self.directory.join("next-round"), round.to_string())?;
         std::fs::rename(self.directory.join("next-round"), self.directory.join("round"))?;
@@ -92,7 +92,7 @@ impl Clients {
         self.wait_for(cluster, &joined.chain(["compaction".to_owned()]).collect::<Vec<_>>())
     }
 
-    fn wait_for(&mut self, cluster: &mut Cluster, names: &[String]) -> Outcome {
+    fn wait_for(&mut self, cluster: &mut Deployment, names: &[String]) -> Outcome {
         let since = now();
         let exit = cluster.wait("the Java clients", |_| {
             if let Some(status) = self.process.status()? {

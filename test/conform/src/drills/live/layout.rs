@@ -2,7 +2,7 @@
 
 use super::security;
 use crate::drills::Outcome;
-use crate::drills::cluster::{Cluster, SETTINGS};
+use crate::drills::cluster::{Deployment, SETTINGS};
 use crate::drills::manual::port;
 use crate::mixed::{KAFKA_SETTINGS, Release};
 
@@ -62,7 +62,7 @@ impl Layout {
     }
 
     /// Writes Kafka's start script and the configuration files, and formats the nodes.
-    pub fn install(&self, cluster: &mut Cluster, release: &Release) -> Outcome {
+    pub fn install(&self, cluster: &mut Deployment, release: &Release) -> Outcome {
         cluster.site.write("start", &format!("#!/bin/sh\nexec {} \"$@\"\n", release.command_line("kafka.Kafka")))?;
         cluster.run("install -D start bin/kafka-server-start.sh")?;
         let mut options = Vec::new();
@@ -82,7 +82,7 @@ impl Layout {
     }
 
     /// Writes the configuration file of a node, which both implementations use unchanged.
-    pub fn configure(&self, cluster: &Cluster, id: u16) -> Outcome {
+    pub fn configure(&self, cluster: &Deployment, id: u16) -> Outcome {
         let directories = |names: &[String]| {
             let paths = names.iter().map(|name| cluster.site.directory.join(name).display().to_string());
             paths.collect::<Vec<_>>().join(",")

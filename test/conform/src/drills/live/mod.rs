@@ -11,7 +11,7 @@ mod snapshots;
 
 pub use clients::PREFIX;
 
-use super::cluster::Cluster;
+use super::cluster::Deployment;
 use super::damage::batches::{Batch, Field};
 use super::load::{PARTITIONS, TOPICS};
 use super::{Drill, Outcome, ensure};
@@ -64,7 +64,7 @@ pub const DRILLS: &[Drill] = &[
     },
 ];
 
-fn migrate(cluster: &mut Cluster, layout: &Layout) -> Outcome {
+fn migrate(cluster: &mut Deployment, layout: &Layout) -> Outcome {
     // That script stops every Kafka on the machine. The drill sends the same signal to its own processes.
     cluster.documented("kafka-server-stop")?;
     foreign::install()?;
@@ -100,7 +100,7 @@ fn migrate(cluster: &mut Cluster, layout: &Layout) -> Outcome {
 }
 
 struct Migration<'drill> {
-    cluster: &'drill mut Cluster,
+    cluster: &'drill mut Deployment,
     layout: &'drill Layout,
     clients: Clients,
     roles: Roles,

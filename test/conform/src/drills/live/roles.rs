@@ -1,7 +1,7 @@
 //! Tracks which implementation has held which role while the cluster was mixed.
 
 use super::clients::EVENTS;
-use crate::drills::cluster::Cluster;
+use crate::drills::cluster::Deployment;
 use crate::drills::{Outcome, ensure};
 use crate::mixed::Implementation;
 use std::collections::{BTreeMap, BTreeSet};
@@ -12,7 +12,7 @@ pub struct Roles(BTreeMap<String, BTreeSet<Implementation>>);
 
 impl Roles {
     /// Records the current holders.
-    pub fn observe(&mut self, cluster: &mut Cluster, group_types: &[&str]) -> Outcome {
+    pub fn observe(&mut self, cluster: &mut Deployment, group_types: &[&str]) -> Outcome {
         let mut holders = cluster.wait("the leaders and coordinators", |cluster| holders(cluster, group_types))?;
         holders.push(("active controller".to_owned(), NodeId(cluster.controller()?.into())));
         for (role, node) in holders {
@@ -29,7 +29,7 @@ impl Roles {
     }
 }
 
-fn holders(cluster: &Cluster, group_types: &[&str]) -> Outcome<Vec<(String, NodeId)>> {
+fn holders(cluster: &Deployment, group_types: &[&str]) -> Outcome<Vec<(String, NodeId)>> {
     cluster.query(async |client| {
         let transactions = client.transaction_coordinator("live-transactions").await?;
         let mut holders = vec![("transaction coordinator".to_owned(), transactions)];

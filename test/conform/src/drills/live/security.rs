@@ -1,6 +1,6 @@
 //! SASL_SSL and ACLs in a live migration: SCRAM for clients and between brokers, and PLAIN on the controller listener.
 
-use crate::drills::cluster::Cluster;
+use crate::drills::cluster::Deployment;
 use crate::drills::{Outcome, ensure};
 
 const MECHANISM: &str = "SCRAM-SHA-512";
@@ -8,7 +8,7 @@ const MECHANISM: &str = "SCRAM-SHA-512";
 const USERS: [&str; 4] = ["node", "admin", "app", "operator"];
 
 /// Creates a CA, a certificate for all nodes, and each user's `USER.properties`.
-pub fn install(cluster: &mut Cluster) -> Outcome {
+pub fn install(cluster: &mut Deployment) -> Outcome {
     let request = "openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -days 365";
     cluster.run(&format!("{request} -subj /CN=ca -keyout ca.key -out ca.pem"))?;
     let extensions = "-addext subjectAltName=IP:127.0.0.1,DNS:localhost -addext basicConstraints=CA:FALSE";
@@ -27,12 +27,12 @@ pub fn format_options() -> [String; 4] {
     USERS.map(|user| format!("--add-scram={MECHANISM}=[name={user},password={user}-secret]"))
 }
 
-pub fn client_settings(cluster: &Cluster, user: &str) -> String {
+pub fn client_settings(cluster: &Deployment, user: &str) -> String {
     let (trust, login) = (trust_store(cluster), scram_login(user));
     format!("security.protocol=SASL_SSL\nsasl.mechanism={MECHANISM}\nsasl.jaas.config={login}\n{trust}")
 }
 
-pub fn node_settings(cluster: &Cluster) -> String {
+pub fn node_settings(cluster: &Deployment) -> String {
     format!(
         "super.users=User:node;User:admin\nssl.keystore.type=PEM\nssl.keystore.location={}\n{}\
          sasl.enabled.mechanisms={MECHANISM}\nsasl.mechanism.inter.broker.protocol={MECHANISM}\n\
@@ -46,7 +46,7 @@ pub fn node_settings(cluster: &Cluster) -> String {
     )
 }
 
-fn trust_store(cluster: &Cluster) -> String {
+fn trust_store(cluster: &Deployment) -> String {
     format!("ssl.truststore.type=PEM\nssl.truststore.location={}\n", cluster.site.directory.join("ca.pem").display())
 }
 
@@ -55,7 +55,7 @@ fn scram_login(user: &str) -> String {
     format!("{module} required username=\"{user}\" password=\"{user}-secret\";")
 }
 
-pub fn create_acls(cluster: &Cluster) -> Outcome {
+pub fn create_acls(cluster: &Deployment) -> Outcome {
     let resources =
         ["produce", "consume", "manage", "group", "transaction"].map(|option| format!("--{option} 'live-*'"));
     cluster.admin(&format!("vltava acl allow app {}", resources.join(" ")))?;
@@ -64,7 +64,7 @@ pub fn create_acls(cluster: &Cluster) -> Outcome {
 
 /// A change of a broker's configuration goes to that broker, which forwards it over its own connection as a super user. The
 /// controller must authorize the client's principal instead.
-pub fn check_forwarded_principal(cluster: &Cluster, broker: u16, round: u32) -> Outcome {
+pub fn check_forwarded_principal(cluster: &Deployment, broker: u16, round: u32) -> Outcome {
     let alter = |user: &str, value: u32| {
         let change = format!("vltava config alter --broker {broker} log.retention.ms={value}");
         format!("{change} --timeout 120 --command-config {user}.properties")

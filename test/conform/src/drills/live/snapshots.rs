@@ -1,14 +1,14 @@
 //! Forces a stopped node to fetch a metadata snapshot when it returns.
 
 use super::layout::Layout;
-use crate::drills::cluster::Cluster;
+use crate::drills::cluster::Deployment;
 use crate::drills::{Outcome, ensure};
 use crate::mixed::Implementation;
 use std::path::Path;
 
 /// Changes metadata until the active controller has deleted the part of its log that a node which has just stopped needs next.
 /// Kafka deletes once a minute.
-pub fn outrun_stopped_node(cluster: &mut Cluster, layout: &Layout) -> Outcome {
+pub fn outrun_stopped_node(cluster: &mut Deployment, layout: &Layout) -> Outcome {
     let end = cluster
         .wait("the quorum", |cluster| cluster.query(async |client| Ok(client.quorum().await?.high_watermark.0)))?;
     let mut changes = 0;

@@ -2,7 +2,7 @@
 
 use super::{SINGLE_BROKER, SINGLE_NODE, SINGLE_REGISTRY};
 use super::{check_read_only, move_applications, register, start_trio, wait_safe_point};
-use crate::drills::cluster::{Cluster, SETTINGS};
+use crate::drills::cluster::{Deployment, SETTINGS};
 use crate::drills::{Drill, Outcome, ensure, manual};
 
 const PAGE: &str = "mirroring.md";
@@ -18,7 +18,7 @@ pub const DRILL: Drill = Drill {
     run,
 };
 
-fn run(active: &mut Cluster) -> Outcome {
+fn run(active: &mut Deployment) -> Outcome {
     start_source(active)?;
     let mut other = start_trio(active, ENVIRONMENT)?;
     active.populate()?;
@@ -45,7 +45,7 @@ fn run(active: &mut Cluster) -> Outcome {
     other.kill(SINGLE_NODE)
 }
 
-fn start_source(source: &mut Cluster) -> Outcome {
+fn start_source(source: &mut Deployment) -> Outcome {
     let addresses = format!("listeners=PLAINTEXT://{SINGLE_BROKER}\nvltava.schema.registry.listen={SINGLE_REGISTRY}");
     source
         .site
@@ -69,13 +69,13 @@ fn start_source(source: &mut Cluster) -> Outcome {
     allow(source, "--topic '*' --group '*' --operation Describe --operation DescribeConfigs")
 }
 
-fn allow(source: &Cluster, what: &str) -> Outcome {
+fn allow(source: &Deployment, what: &str) -> Outcome {
     let connection = format!("--bootstrap-server {SINGLE_BROKER} --command-config admin.properties");
     source.run(&format!("vltava kafka-acls {connection} --add --allow-principal User:mirror {what}")).map(drop)
 }
 
 /// Installs the page's file for a SASL mechanism, with the stand-in's addresses and credentials.
-fn install(destination: &Cluster, mechanism: &str) -> Outcome {
+fn install(destination: &Deployment, mechanism: &str) -> Outcome {
     let localize = |line: &str| match line.split_once('=') {
         Some((name @ "bootstrap.servers", _)) => format!("{name}={SINGLE_BROKER}\n"),
         Some((name @ "schema.registry.url", _)) => format!("{name}=https://{SINGLE_REGISTRY}\n"),
@@ -88,7 +88,7 @@ fn install(destination: &Cluster, mechanism: &str) -> Outcome {
     destination.site.write("sources/cloud.properties", &file)
 }
 
-fn abandon_trial(source: &Cluster, destination: &Cluster) -> Outcome {
+fn abandon_trial(source: &Deployment, destination: &Deployment) -> Outcome {
     let check = destination.documented("--acls --dry-run")?;
     // Mistakes: no file, a mechanism that the source lacks, and a missing permission.
     destination.refuse(&check, "cloud.properties")?;
@@ -108,7 +108,7 @@ fn abandon_trial(source: &Cluster, destination: &Cluster) -> Outcome {
     ensure(!destination.run("vltava topic list")?.contains("lakes"), "a mirror is left")
 }
 
-fn try_copy(source: &Cluster, destination: &mut Cluster) -> Outcome {
+fn try_copy(source: &Deployment, destination: &mut Deployment) -> Outcome {
     destination.run(&format!("{} --quiet-period 1s", destination.documented("--acls$")?))?;
     wait_safe_point(source, destination)?;
     ensure(destination.step("mirror describe")?.contains("mirroring"), "the link is not mirroring")?;

@@ -1,11 +1,11 @@
 //! The drills for mirror links, between a cluster of one node and one of three.
 //!
-//! The drill's own [`Cluster`] always has the nodes that the applications use, so that one ledger spans all moves.
+//! The drill's own [`Deployment`] always has the nodes that the applications use, so that one ledger spans all moves.
 
 mod managed_service;
 mod standby_region;
 
-use super::cluster::{Cluster, voter_command};
+use super::cluster::{Deployment, voter_command};
 use super::{Drill, Outcome, ensure};
 use std::mem::swap;
 use std::rc::Rc;
@@ -22,8 +22,8 @@ const SOURCES: &str = "vltava.mirror.sources.dir=sources\n";
 const NOT_COMPARED: [&str; 7] = ["cluster ", " partitions", "=Some(", "user ", "quota ", "User:mirror", "_schemas"];
 
 /// Starts three empty nodes with these environment variables. Does not wait for them.
-fn start_trio(active: &Cluster, environment: &str) -> Outcome<Cluster> {
-    let mut trio = Cluster::new(Rc::clone(&active.site));
+fn start_trio(active: &Deployment, environment: &str) -> Outcome<Deployment> {
+    let mut trio = Deployment::new(Rc::clone(&active.site));
     trio.settings += &format!("{SOURCES}default.replication.factor=3\n");
     for id in 1..=3 {
         let registry = format!("vltava.schema.registry.listen=localhost:808{id}");
@@ -33,7 +33,7 @@ fn start_trio(active: &Cluster, environment: &str) -> Outcome<Cluster> {
 }
 
 /// Starts the applications on the other cluster, which must have all their records, offsets and ACLs.
-fn move_applications(active: &mut Cluster, other: &mut Cluster) -> Outcome {
+fn move_applications(active: &mut Deployment, other: &mut Deployment) -> Outcome {
     swap(&mut active.nodes, &mut other.nodes);
     swap(&mut active.processes, &mut other.processes);
     swap(&mut active.settings, &mut other.settings);
@@ -43,8 +43,8 @@ fn move_applications(active: &mut Cluster, other: &mut Cluster) -> Outcome {
 }
 
 /// Waits for a safe point that has the present offsets of the group `archivers`.
-fn wait_safe_point(active: &Cluster, mirror: &mut Cluster) -> Outcome {
-    let offsets = |of: &Cluster| of.query(async |client| Ok(client.committed_offsets("archivers").await?));
+fn wait_safe_point(active: &Deployment, mirror: &mut Deployment) -> Outcome {
+    let offsets = |of: &Deployment| of.query(async |client| Ok(client.committed_offsets("archivers").await?));
     let expected = offsets(active)?;
     mirror.wait("a safe point", |mirror| {
         let copied = offsets(mirror)?;
@@ -57,6 +57,6 @@ fn register(primitive: &str) -> String {
     format!("echo '\"{primitive}\"' | vltava schema register {primitive} - --format avro")
 }
 
-fn check_read_only(mirror: &Cluster) -> Outcome {
+fn check_read_only(mirror: &Deployment) -> Outcome {
     mirror.refuse("echo early | vltava produce lakes", "read-only mirror")
 }

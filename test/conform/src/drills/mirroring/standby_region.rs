@@ -2,7 +2,7 @@
 
 use super::{SINGLE_BROKER, SINGLE_NODE, SINGLE_REGISTRY, SOURCES, TRIO_BROKER, TRIO_REGISTRY};
 use super::{check_read_only, move_applications, register, start_trio, wait_safe_point};
-use crate::drills::cluster::Cluster;
+use crate::drills::cluster::Deployment;
 use crate::drills::{Drill, Outcome, ensure, manual};
 
 const PAGE: &str = "mirroring.md";
@@ -20,7 +20,7 @@ pub const DRILL: Drill = Drill {
     run,
 };
 
-fn run(active: &mut Cluster) -> Outcome {
+fn run(active: &mut Deployment) -> Outcome {
     let mut standby = start_trio(active, "")?;
     set_up(active, &mut standby)?;
     switch(active, &mut standby, as_written)?;
@@ -42,15 +42,15 @@ fn exchanged(text: &str) -> String {
     as_written(&Vec::from_iter(text.split("east").map(|part| part.replace("west", "east"))).join("west"))
 }
 
-fn command(cluster: &Cluster, fragment: &str) -> Outcome<String> {
+fn command(cluster: &Deployment, fragment: &str) -> Outcome<String> {
     Ok(as_written(&cluster.documented(fragment)?))
 }
 
-fn step(cluster: &Cluster, fragment: &str) -> Outcome<String> {
+fn step(cluster: &Deployment, fragment: &str) -> Outcome<String> {
     cluster.run(&command(cluster, fragment)?)
 }
 
-fn set_up(east: &mut Cluster, west: &mut Cluster) -> Outcome {
+fn set_up(east: &mut Deployment, west: &mut Deployment) -> Outcome {
     east.settings += &format!("{SOURCES}vltava.schema.registry.listen={SINGLE_REGISTRY}\n");
     east.define(SINGLE_NODE, &format!("vltava serve --data-dir east --node-id {SINGLE_NODE} --listen {SINGLE_BROKER}"));
     east.start_all()?;
@@ -75,8 +75,8 @@ fn set_up(east: &mut Cluster, west: &mut Cluster) -> Outcome {
     Ok(())
 }
 
-fn switch(active: &mut Cluster, standby: &mut Cluster, direction: fn(&str) -> String) -> Outcome {
-    let step = |cluster: &Cluster, fragment| cluster.run(&direction(&cluster.documented(fragment)?));
+fn switch(active: &mut Deployment, standby: &mut Deployment, direction: fn(&str) -> String) -> Outcome {
+    let step = |cluster: &Deployment, fragment| cluster.run(&direction(&cluster.documented(fragment)?));
     active.stop_applications()?;
     step(standby, "mirror promote")?;
     step(active, "--reverse --bootstrap")?;
@@ -86,7 +86,7 @@ fn switch(active: &mut Cluster, standby: &mut Cluster, direction: fn(&str) -> St
     step(active, "mirror remove").map(drop)
 }
 
-fn fail_over(active: &mut Cluster, standby: &mut Cluster) -> Outcome {
+fn fail_over(active: &mut Deployment, standby: &mut Deployment) -> Outcome {
     active.stop_applications()?;
     // The safe point that has this offset must have every earlier record too.
     active.admin("vltava group reset-offsets archivers --to lakes:1=50 --to lakes:2=0 --execute")?;
@@ -104,7 +104,7 @@ fn fail_over(active: &mut Cluster, standby: &mut Cluster) -> Outcome {
     move_applications(active, standby)
 }
 
-fn rebuild(west: &mut Cluster, east: &mut Cluster) -> Outcome {
+fn rebuild(west: &mut Deployment, east: &mut Deployment) -> Outcome {
     east.start_all()?;
     // Mistake: a reversal would continue the diverged topics.
     east.refuse(&command(east, "--reverse --bootstrap")?, "--set-aside")?;

@@ -1,7 +1,7 @@
 //! The manual's procedures for the bucket as a backup: verifying and repairing it, and undoing mistakes.
 
 use super::{SETTINGS, destroy_after_upload, start_minio, wait_uploaded};
-use crate::drills::cluster::{Cluster, voter_command};
+use crate::drills::cluster::{Deployment, voter_command};
 use crate::drills::{Drill, Outcome, ensure};
 use serde_json::Value;
 
@@ -28,7 +28,7 @@ pub const DRILLS: &[Drill] = &[
 ];
 
 /// The load already has a topic of the manual's name, so the drills use `streams`.
-fn create(cluster: &mut Cluster) -> Outcome {
+fn create(cluster: &mut Deployment) -> Outcome {
     cluster
         .admin("vltava topic create streams --partitions 2 --replication-factor 3 --config segment.bytes=1048576")?;
     cluster.admin("seq -f %01000g 0 2999 | vltava produce streams --partition 0")?;
@@ -38,7 +38,7 @@ fn create(cluster: &mut Cluster) -> Outcome {
 }
 
 /// Each value is its offset.
-fn check_records(cluster: &mut Cluster, topic: &str, first: u32) -> Outcome {
+fn check_records(cluster: &mut Deployment, topic: &str, first: u32) -> Outcome {
     let consume = format!("vltava consume {topic} --from-beginning --exit-at-end --format '%o %v'");
     cluster.wait_healthy()?;
     cluster
@@ -47,7 +47,7 @@ fn check_records(cluster: &mut Cluster, topic: &str, first: u32) -> Outcome {
 }
 
 /// On MinIO.
-fn undelete(cluster: &mut Cluster) -> Outcome {
+fn undelete(cluster: &mut Deployment) -> Outcome {
     let minio = start_minio(cluster)?;
     cluster.start_three()?;
     create(cluster)?;
@@ -75,7 +75,7 @@ fn undelete(cluster: &mut Cluster) -> Outcome {
     cluster.accept_changes(&["streams"])
 }
 
-fn damaged_bucket(cluster: &mut Cluster) -> Outcome {
+fn damaged_bucket(cluster: &mut Deployment) -> Outcome {
     cluster.settings += &format!("{SETTINGS}vltava.remote.storage.url=file://bucket\n");
     (1..=3).for_each(|id| cluster.define(id, &voter_command(id)));
     cluster.start_all()?;
@@ -103,7 +103,7 @@ fn damaged_bucket(cluster: &mut Cluster) -> Outcome {
 }
 
 /// The first restore is forced while an object is missing. It is repeated when the object has arrived.
-fn restore_twice(cluster: &mut Cluster) -> Outcome {
+fn restore_twice(cluster: &mut Deployment) -> Outcome {
     let restore = format!("vltava restore {FROM} --data-dir data/1");
     // Mistake: `--force` is expected to override the check for a running original.
     cluster.refuse(&format!("vltava restore {FROM} --data-dir early --replace --force"), "--original-stopped")?;
@@ -120,7 +120,7 @@ fn restore_twice(cluster: &mut Cluster) -> Outcome {
     cluster.verify()
 }
 
-fn first_object(cluster: &Cluster) -> Outcome<String> {
+fn first_object(cluster: &Deployment) -> Outcome<String> {
     let directory = "$(grep -slx 'topic streams' bucket/*/topics/*/0/manifests/* | head -1 | sed 's,/manifests/.*,,')";
     Ok(cluster.run(&format!("ls {directory}/segments/*.log | sed -n 1p"))?.trim().to_owned())
 }

@@ -2,7 +2,7 @@
 
 use super::volume::Volume;
 use super::{add_compacted_topic, destroy_after_upload, start_minio, tier_history, wait_uploaded};
-use crate::drills::cluster::Cluster;
+use crate::drills::cluster::Deployment;
 use crate::drills::{Drill, Outcome, ensure, manual};
 use std::time::{Duration, Instant};
 
@@ -14,7 +14,7 @@ pub const DRILLS: &[Drill] = &[
 
 const LAG_BYTES: &str = "vltava_remote_upload_lag_bytes{topic=\"volume\"";
 
-fn volume(cluster: &mut Cluster) -> Outcome {
+fn volume(cluster: &mut Deployment) -> Outcome {
     let minio = start_minio(cluster)?;
     cluster.start_three()?;
     let tenth = cluster.site.options.megabytes / 10;
@@ -50,7 +50,7 @@ fn volume(cluster: &mut Cluster) -> Outcome {
 }
 
 /// The server hangs for the first half of the outage, and refuses connections for the second.
-fn outage(cluster: &mut Cluster) -> Outcome {
+fn outage(cluster: &mut Deployment) -> Outcome {
     let mut minio = start_minio(cluster)?;
     cluster.start_three()?;
     tier_history(cluster)?;
@@ -85,7 +85,7 @@ fn outage(cluster: &mut Cluster) -> Outcome {
 }
 
 /// Writes 3 MB every five seconds and reads them back, beside the usual load.
-fn keep_working(cluster: &mut Cluster, volume: &mut Volume, duration: Duration) -> Outcome {
+fn keep_working(cluster: &mut Deployment, volume: &mut Volume, duration: Duration) -> Outcome {
     let start = Instant::now();
     loop {
         let (round, first) = (Instant::now(), volume.end);
@@ -100,7 +100,7 @@ fn keep_working(cluster: &mut Cluster, volume: &mut Volume, duration: Duration) 
 }
 
 /// Returns the lag in bytes that the metrics show.
-fn check_lag_is_visible(cluster: &mut Cluster, written: u64) -> Outcome<u64> {
+fn check_lag_is_visible(cluster: &mut Deployment, written: u64) -> Outcome<u64> {
     for id in cluster.running() {
         cluster.wait_unhealthy(id, "remote_upload_")?;
     }
@@ -114,7 +114,7 @@ fn check_lag_is_visible(cluster: &mut Cluster, written: u64) -> Outcome<u64> {
     Ok(lag)
 }
 
-fn disaster(cluster: &mut Cluster) -> Outcome {
+fn disaster(cluster: &mut Deployment) -> Outcome {
     let minio = start_minio(cluster)?;
     cluster.start_three()?;
     tier_history(cluster)?;
@@ -151,16 +151,16 @@ fn disaster(cluster: &mut Cluster) -> Outcome {
     Ok(())
 }
 
-fn delete_volume(cluster: &mut Cluster) -> Outcome {
+fn delete_volume(cluster: &mut Deployment) -> Outcome {
     cluster.admin("vltava topic delete volume")?;
     cluster.accept_changes(&["volume"])
 }
 
-fn downloaded_bytes(cluster: &Cluster) -> Outcome<u64> {
+fn downloaded_bytes(cluster: &Deployment) -> Outcome<u64> {
     cluster.metric("vltava_remote_bytes_total{operation=\"get\"")
 }
 
-fn peak_memory(cluster: &mut Cluster, id: u16) -> Outcome<String> {
+fn peak_memory(cluster: &mut Deployment, id: u16) -> Outcome<String> {
     let status = std::fs::read_to_string(format!("/proc/{}/status", cluster.process(id)?.id()))?;
     Ok(status
         .lines()

@@ -9,7 +9,7 @@ pub(super) use backups::DRILLS as BACKUP_DRILLS;
 pub(super) use long::DRILLS as LONG_DRILLS;
 pub(super) use procedures::DRILLS;
 
-use super::cluster::Cluster;
+use super::cluster::Deployment;
 use super::{Outcome, ensure};
 use crate::minio::{BucketKind, Minio};
 use serde_json::Value;
@@ -23,18 +23,18 @@ log.cleaner.backoff.ms=500
 ";
 
 /// Starts MinIO, and configures the nodes that start from now on to use it.
-pub fn start_minio(cluster: &mut Cluster) -> Outcome<Minio> {
+pub fn start_minio(cluster: &mut Deployment) -> Outcome<Minio> {
     start_minio_with(cluster, BucketKind::Plain)
 }
 
-pub fn start_minio_with(cluster: &mut Cluster, kind: BucketKind) -> Outcome<Minio> {
+pub fn start_minio_with(cluster: &mut Deployment, kind: BucketKind) -> Outcome<Minio> {
     let minio = Minio::start(&cluster.site.directory, cluster.site.port(9000), kind)?;
     cluster.settings += &(minio.settings() + SETTINGS);
     Ok(minio)
 }
 
 /// Waits until the leaders have uploaded every record of a topic, or of all topics.
-pub fn wait_uploaded(cluster: &mut Cluster, topic: Option<&str>) -> Outcome {
+pub fn wait_uploaded(cluster: &mut Deployment, topic: Option<&str>) -> Outcome {
     let labels = topic.map(|topic| format!("topic=\"{topic}\"")).unwrap_or_default();
     cluster.wait("the uploads", |cluster| {
         let lag = cluster.metric(&format!("vltava_remote_upload_lag_records{{{labels}"))?;
@@ -43,7 +43,7 @@ pub fn wait_uploaded(cluster: &mut Cluster, topic: Option<&str>) -> Outcome {
 }
 
 /// Waits until no running node has the first segment of a partition, such as `lakes-0`, or until all have.
-pub fn wait_first_segment(cluster: &mut Cluster, partition: &str, is_local: bool) -> Outcome {
+pub fn wait_first_segment(cluster: &mut Deployment, partition: &str, is_local: bool) -> Outcome {
     cluster.wait(&format!("the first segment of {partition} to move"), |cluster| {
         cluster.running().into_iter().try_for_each(|id| {
             let directory = cluster.site.directory.join(format!("data/{id}/{partition}"));
@@ -54,7 +54,7 @@ pub fn wait_first_segment(cluster: &mut Cluster, partition: &str, is_local: bool
 }
 
 /// Tiers `lakes` and `payments`, so that old records and aborted transactions are only in the bucket.
-fn tier_history(cluster: &mut Cluster) -> Outcome {
+fn tier_history(cluster: &mut Deployment) -> Outcome {
     let configs = "--config remote.storage.enable=true --config local.retention.ms=1000 --config segment.ms=2000";
     for topic in ["lakes", "payments"] {
         cluster.admin(&format!("vltava topic alter {topic} {configs}"))?;
@@ -65,7 +65,7 @@ fn tier_history(cluster: &mut Cluster) -> Outcome {
 }
 
 /// Adds a topic in which compaction has left gaps, and a key has been deleted.
-fn add_compacted_topic(cluster: &mut Cluster) -> Outcome {
+fn add_compacted_topic(cluster: &mut Deployment) -> Outcome {
     let configs = "--config cleanup.policy=compact --config max.compaction.lag.ms=1000";
     cluster.admin(&format!("vltava topic create profiles --partitions 1 --replication-factor 3 {configs}"))?;
     let records = r#"{ seq 300 | sed 's/.*\(.\)$/{"key":"\1","value":"&"}/'; echo '{"key":"7","value":null}'; }"#;
@@ -80,7 +80,7 @@ fn add_compacted_topic(cluster: &mut Cluster) -> Outcome {
 }
 
 /// Stops the load, waits until the bucket has everything that was acknowledged, and destroys all nodes and their disks.
-fn destroy_after_upload(cluster: &mut Cluster, dry_run: &str) -> Outcome {
+fn destroy_after_upload(cluster: &mut Deployment, dry_run: &str) -> Outcome {
     // Its quota is the last change, so a backup that has it has all the others.
     cluster.change_metadata()?;
     cluster.prepare_restore()?;

@@ -1,7 +1,7 @@
 //! The manual's procedures for tiered storage, on the directory back end.
 
 use super::{SETTINGS, add_compacted_topic, destroy_after_upload, tier_history, wait_first_segment, wait_uploaded};
-use crate::drills::cluster::{Cluster, voter_command};
+use crate::drills::cluster::{Deployment, voter_command};
 use crate::drills::{Drill, Outcome, ensure};
 
 const PAGE: &str = "tiered-storage.md";
@@ -29,12 +29,12 @@ pub const DRILLS: &[Drill] = &[
     Drill { name: "restore-static-voters", covers: &[], is_quick: true, run: restore_static_voters },
 ];
 
-fn serve_command(cluster: &Cluster, id: u16) -> Outcome<String> {
+fn serve_command(cluster: &Deployment, id: u16) -> Outcome<String> {
     cluster.documented(&format!("serve --data-dir data/{id}"))
 }
 
 /// Starts the three nodes of the manual, with `option` in place of the bucket's URL.
-fn serve_all(cluster: &mut Cluster, option: &str) -> Outcome {
+fn serve_all(cluster: &mut Deployment, option: &str) -> Outcome {
     for id in 1..=3 {
         cluster.serve(id, &serve_command(cluster, id)?.replace(URL_OPTION, option))?;
     }
@@ -42,7 +42,7 @@ fn serve_all(cluster: &mut Cluster, option: &str) -> Outcome {
     cluster.wait_healthy()
 }
 
-fn enable_and_recall(cluster: &mut Cluster) -> Outcome {
+fn enable_and_recall(cluster: &mut Deployment) -> Outcome {
     cluster.settings += SETTINGS;
     serve_all(cluster, "")?;
     cluster.populate()?;
@@ -54,7 +54,7 @@ fn enable_and_recall(cluster: &mut Cluster) -> Outcome {
     serve_all(cluster, " --set vltava.log.remote.backup.enable=false")
 }
 
-fn enable(cluster: &mut Cluster) -> Outcome {
+fn enable(cluster: &mut Deployment) -> Outcome {
     // The load already has a topic of the manual's name.
     let create = cluster.documented("topic create")?.replace("rivers", "streams");
     // Mistakes: a tiered topic without a bucket, and a path instead of a URL.
@@ -86,7 +86,7 @@ fn enable(cluster: &mut Cluster) -> Outcome {
     cluster.verify()
 }
 
-fn recall(cluster: &mut Cluster) -> Outcome {
+fn recall(cluster: &mut Deployment) -> Outcome {
     let recall = cluster.documented("topic recall")?;
     // Mistakes: a rollback to Kafka before the recall, and a recall while a broker is down, which also interrupts it.
     let (_, status) = cluster.attempt("vltava migrate status")?;
@@ -116,14 +116,14 @@ fn recall(cluster: &mut Cluster) -> Outcome {
 }
 
 /// A recalled log begins with the batch that holds its log start offset, so its first file depends on the producer's batching.
-fn check_local(cluster: &mut Cluster, directory: &str, start_offset: u64) -> Outcome {
+fn check_local(cluster: &mut Deployment, directory: &str, start_offset: u64) -> Outcome {
     let names = cluster.run(&format!("ls {directory}"))?;
     let first = names.lines().filter_map(|name| name.strip_suffix(".log")?.parse::<u64>().ok()).min();
     let is_local = first.is_some_and(|first| first <= start_offset) && !names.contains("vltava_remote");
     ensure(is_local, format!("{directory} lacks offset {start_offset}: {names}"))
 }
 
-fn restore(cluster: &mut Cluster) -> Outcome {
+fn restore(cluster: &mut Deployment) -> Outcome {
     cluster.settings += SETTINGS;
     serve_all(cluster, URL_OPTION)?;
     cluster.populate()?;
@@ -164,7 +164,7 @@ fn restore(cluster: &mut Cluster) -> Outcome {
 }
 
 /// An orchestrator has restarted two nodes on empty disks before the restore.
-fn restore_static_voters(cluster: &mut Cluster) -> Outcome {
+fn restore_static_voters(cluster: &mut Deployment) -> Outcome {
     cluster.settings += SETTINGS;
     (1..=3).for_each(|id| cluster.define(id, &(voter_command(id) + URL_OPTION)));
     cluster.start_all()?;
@@ -195,7 +195,7 @@ fn restore_static_voters(cluster: &mut Cluster) -> Outcome {
     cluster.verify()
 }
 
-fn resolve_conflicts(cluster: &mut Cluster) -> Outcome {
+fn resolve_conflicts(cluster: &mut Deployment) -> Outcome {
     cluster.settings += SETTINGS;
     (1..=3).for_each(|id| cluster.define(id, &(voter_command(id) + URL_OPTION)));
     cluster.start_all()?;
@@ -204,7 +204,7 @@ fn resolve_conflicts(cluster: &mut Cluster) -> Outcome {
     resume_after_foreign_backup(cluster)
 }
 
-fn give_up_partition(cluster: &mut Cluster) -> Outcome {
+fn give_up_partition(cluster: &mut Deployment) -> Outcome {
     let configs = "--config remote.storage.enable=true --config local.retention.bytes=1 --config segment.bytes=1048576";
     cluster.admin(&format!("vltava topic create streams --partitions 1 --replication-factor 3 {configs}"))?;
     cluster.admin("seq -f %01000g 5000 | vltava produce streams")?;
@@ -228,7 +228,7 @@ fn give_up_partition(cluster: &mut Cluster) -> Outcome {
     cluster.accept_changes(&["streams"])
 }
 
-fn resume_after_foreign_backup(cluster: &mut Cluster) -> Outcome {
+fn resume_after_foreign_backup(cluster: &mut Deployment) -> Outcome {
     cluster.run(&format!("cd bucket/*/metadata && touch {:020}-1-1.metadata", 1_000_000))?;
     cluster.change_metadata()?;
     cluster.wait("the read-only warning", |cluster| {
@@ -242,7 +242,7 @@ fn resume_after_foreign_backup(cluster: &mut Cluster) -> Outcome {
 }
 
 /// Other warnings depend on the machine.
-fn check_doctor(cluster: &mut Cluster) -> Outcome {
+fn check_doctor(cluster: &mut Deployment) -> Outcome {
     cluster.wait("a report without problems", |cluster| {
         let report = cluster.step("vltava doctor")?;
         ensure(!report.contains("remote_") && !report.contains("upload"), report)

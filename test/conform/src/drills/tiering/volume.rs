@@ -1,6 +1,6 @@
 //! The topic `volume`: bulk data that librdkafka writes, and that librdkafka and the Java client compare byte for byte.
 
-use crate::drills::cluster::Cluster;
+use crate::drills::cluster::Deployment;
 use crate::drills::{DEADLINE, Outcome, ensure};
 use crate::foreign;
 use std::time::Duration;
@@ -24,7 +24,7 @@ pub struct Volume {
 
 impl Volume {
     /// Creates a tiered topic with a replica on every node, each of which retains `local_megabytes` of it.
-    pub fn create(cluster: &mut Cluster, local_megabytes: u64) -> Outcome<Volume> {
+    pub fn create(cluster: &mut Deployment, local_megabytes: u64) -> Outcome<Volume> {
         foreign::install()?;
         let retention = local_megabytes * MEGABYTE / PARTITIONS;
         let (segment, replicas) = ((retention / 8).max(SEGMENT_BYTES_MIN), cluster.nodes.len());
@@ -42,22 +42,22 @@ impl Volume {
         self.end * PARTITIONS * VALUE_BYTES
     }
 
-    pub fn write(&mut self, cluster: &Cluster, megabytes: u64) -> Outcome {
+    pub fn write(&mut self, cluster: &Deployment, megabytes: u64) -> Outcome {
         let first = self.end;
         self.end += (megabytes * MEGABYTE).div_ceil(PARTITIONS * VALUE_BYTES);
         self.librdkafka(cluster, "write", first)
     }
 
-    pub fn check_with_librdkafka(&self, cluster: &Cluster, first: u64) -> Outcome {
+    pub fn check_with_librdkafka(&self, cluster: &Deployment, first: u64) -> Outcome {
         self.librdkafka(cluster, "read", first)
     }
 
-    pub fn check_with_java(&self, cluster: &Cluster) -> Outcome {
+    pub fn check_with_java(&self, cluster: &Deployment) -> Outcome {
         self.run(cluster, &format!("java -XX:+UseSerialGC -Xmx256m -cp '{}' Volume {}", foreign::classpath(), self.end))
     }
 
     /// Waits until every broker is within its local retention. Returns the most bytes that one keeps.
-    pub fn wait_tiered(&self, cluster: &mut Cluster) -> Outcome<u64> {
+    pub fn wait_tiered(&self, cluster: &mut Deployment) -> Outcome<u64> {
         cluster.wait("local retention", |cluster| {
             let bytes = Volume::local_bytes(cluster)?;
             ensure(bytes <= self.local_bytes_max, format!("a broker keeps {bytes} bytes")).map(|()| bytes)
@@ -65,7 +65,7 @@ impl Volume {
     }
 
     /// The size of the topic's segments on the broker that has the most.
-    pub fn local_bytes(cluster: &Cluster) -> Outcome<u64> {
+    pub fn local_bytes(cluster: &Deployment) -> Outcome<u64> {
         let mut most = 0;
         for id in cluster.running() {
             let mut bytes = 0;
@@ -79,12 +79,12 @@ impl Volume {
         Ok(most)
     }
 
-    fn librdkafka(&self, cluster: &Cluster, mode: &str, first: u64) -> Outcome {
+    fn librdkafka(&self, cluster: &Deployment, mode: &str, first: u64) -> Outcome {
         let (python, script) = (foreign::python(), crate::home().join("cases/librdkafka/volume.py"));
         self.run(cluster, &format!("'{}' '{}' {mode} {first} {}", python.display(), script.display(), self.end))
     }
 
-    fn run(&self, cluster: &Cluster, client: &str) -> Outcome {
+    fn run(&self, cluster: &Deployment, client: &str) -> Outcome {
         let mut process = cluster.spawn(&format!("BOOTSTRAP=$VLTAVA_BOOTSTRAP exec {client}"))?;
         let status = process.wait_for(DEADLINE + Duration::from_secs(self.bytes() / BYTES_PER_SECOND_MIN))?;
         ensure(status.success(), format!("`{client}` failed:\n{}", tail(&process.output())))

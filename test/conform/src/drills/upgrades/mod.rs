@@ -2,7 +2,7 @@
 
 mod addresses;
 
-use super::cluster::{Cluster, SETTINGS, voter_command};
+use super::cluster::{Deployment, SETTINGS, voter_command};
 use super::{Drill, Outcome, ensure, releases, tiering};
 use std::path::PathBuf;
 
@@ -33,14 +33,14 @@ struct Release {
 }
 
 impl Release {
-    fn install(&self, cluster: &mut Cluster, id: u16) -> Outcome {
+    fn install(&self, cluster: &mut Deployment, id: u16) -> Outcome {
         cluster.define(id, &(voter_command(id) + self.flags));
         cluster.node(id)?.binary.clone_from(&self.binary);
         Ok(())
     }
 }
 
-fn from_first_release(cluster: &mut Cluster) -> Outcome {
+fn from_first_release(cluster: &mut Deployment) -> Outcome {
     cluster.has_all_features = false;
     cluster.settings = "offsets.topic.num.partitions=3".to_owned();
     upgrade_stopped(cluster, "6bb0077")?;
@@ -52,23 +52,23 @@ fn from_first_release(cluster: &mut Cluster) -> Outcome {
     cluster.verify()
 }
 
-fn upgrade_with_bucket(cluster: &mut Cluster, commit: &str) -> Outcome {
+fn upgrade_with_bucket(cluster: &mut Deployment, commit: &str) -> Outcome {
     add_bucket(cluster);
     upgrade_stopped(cluster, commit)?;
     cluster.wait_output("vltava bucket verify --from file://bucket", "restorable")
 }
 
-fn add_bucket(cluster: &mut Cluster) {
+fn add_bucket(cluster: &mut Deployment) {
     cluster.settings += &format!("vltava.remote.storage.url=file://bucket\n{}", tiering::SETTINGS);
 }
 
-fn upgrade_stopped(cluster: &mut Cluster, commit: &str) -> Outcome {
+fn upgrade_stopped(cluster: &mut Deployment, commit: &str) -> Outcome {
     let (old, new) = start_release(cluster, commit, "")?;
     replace_stopped(cluster, &old, &new, "runs Vltava 0.5 or older")
 }
 
 /// At format 3, the log directories have marker files instead of a state file. A live migration left clusters there.
-fn from_unfinalized(cluster: &mut Cluster) -> Outcome {
+fn from_unfinalized(cluster: &mut Deployment) -> Outcome {
     let (old, new) = start_release(cluster, PREVIOUS, " --set vltava.version.max=3")?;
     cluster.run("! ls data/*/.vltava_state")?;
     // Its nodes support format 6, as after an upgrade that was never finalized.
@@ -77,7 +77,7 @@ fn from_unfinalized(cluster: &mut Cluster) -> Outcome {
     replace_stopped(cluster, &old, &new, "runs Vltava 29eeb388 at vltava.version 3")
 }
 
-fn replace_stopped(cluster: &mut Cluster, old: &Release, new: &Release, refusal: &str) -> Outcome {
+fn replace_stopped(cluster: &mut Deployment, old: &Release, new: &Release, refusal: &str) -> Outcome {
     // 6bb0077 checkpoints log start offsets only periodically, so killing it below would undo the history's DeleteRecords.
     cluster.restart(3)?;
 
@@ -97,7 +97,7 @@ fn replace_stopped(cluster: &mut Cluster, old: &Release, new: &Release, refusal:
     finalize(cluster, old)
 }
 
-fn from_previous(cluster: &mut Cluster) -> Outcome {
+fn from_previous(cluster: &mut Deployment) -> Outcome {
     add_bucket(cluster);
     let (old, new) = start_release(cluster, PREVIOUS, "")?;
     roll_forward(cluster, &new)?;
@@ -118,7 +118,7 @@ fn from_previous(cluster: &mut Cluster) -> Outcome {
 }
 
 /// Writes what the new defaults may store differently: a record with an old timestamp, and a group's start in a new partition.
-fn use_defaults(cluster: &mut Cluster, topic: &str) -> Outcome {
+fn use_defaults(cluster: &mut Deployment, topic: &str) -> Outcome {
     cluster.admin(&format!("vltava topic create {topic} --replication-factor 3 --config retention.ms=-1"))?;
     cluster.admin(&format!(r#"echo '{{"value":"old","timestamp":1000}}' | vltava produce {topic} --from-json"#))?;
     cluster.admin(&format!("vltava consume {topic} --group {topic} --from-beginning --exit-at-end"))?;
@@ -127,7 +127,7 @@ fn use_defaults(cluster: &mut Cluster, topic: &str) -> Outcome {
     cluster.accept_changes(&[topic])
 }
 
-fn keep_addresses(cluster: &mut Cluster) -> Outcome {
+fn keep_addresses(cluster: &mut Deployment) -> Outcome {
     cluster.has_nodes = false;
     let (site, old) = (&cluster.site, releases::binary(PREVIOUS, &cluster.site.options)?);
     let summary = addresses::run(site.directory.join("network"), [&old, &site.binary])?;
@@ -135,13 +135,13 @@ fn keep_addresses(cluster: &mut Cluster) -> Outcome {
     Ok(())
 }
 
-fn roll_forward(cluster: &mut Cluster, new: &Release) -> Outcome {
+fn roll_forward(cluster: &mut Deployment, new: &Release) -> Outcome {
     (1..=3).try_for_each(|id| switch(cluster, id, new))?;
     cluster.wait_output(&cluster.documented("cluster upgrade$")?, "\nready")
 }
 
 /// Until the upgrade is finalized, each release must read what the other has written, also in the bucket.
-fn roll_back_two(cluster: &mut Cluster, old: &Release, new: &Release) -> Outcome {
+fn roll_back_two(cluster: &mut Deployment, old: &Release, new: &Release) -> Outcome {
     cluster.change_metadata()?;
 
     // Interruption: all nodes crash, and two come back rolled back.
@@ -156,7 +156,7 @@ fn roll_back_two(cluster: &mut Cluster, old: &Release, new: &Release) -> Outcome
 }
 
 /// Starts and populates three nodes of a release. Returns it and the current one.
-fn start_release(cluster: &mut Cluster, commit: &str, flags: &'static str) -> Outcome<(Release, Release)> {
+fn start_release(cluster: &mut Deployment, commit: &str, flags: &'static str) -> Outcome<(Release, Release)> {
     let old = Release { binary: releases::binary(commit, &cluster.site.options)?, flags };
     (1..=3).try_for_each(|id| old.install(cluster, id))?;
     cluster.start_all()?;
@@ -164,7 +164,7 @@ fn start_release(cluster: &mut Cluster, commit: &str, flags: &'static str) -> Ou
     Ok((old, Release { binary: cluster.site.binary.clone(), flags: "" }))
 }
 
-fn finalize(cluster: &mut Cluster, old: &Release) -> Outcome {
+fn finalize(cluster: &mut Deployment, old: &Release) -> Outcome {
     let (status, command) = (cluster.documented("cluster upgrade$")?, cluster.documented("--finalize")?);
     cluster.wait_output(&status, "\nready")?;
     cluster.run(&command)?;
@@ -188,7 +188,7 @@ fn finalize(cluster: &mut Cluster, old: &Release) -> Outcome {
 }
 
 /// Restarts a node with another binary, and waits only for the documented check.
-fn switch(cluster: &mut Cluster, id: u16, release: &Release) -> Outcome {
+fn switch(cluster: &mut Deployment, id: u16, release: &Release) -> Outcome {
     cluster.step("can-stop")?;
     cluster.stop(&[id])?;
     // Mistake: the next node would be stopped too early.
@@ -199,7 +199,7 @@ fn switch(cluster: &mut Cluster, id: u16, release: &Release) -> Outcome {
     cluster.progress()
 }
 
-fn repair(cluster: &mut Cluster) -> Outcome {
+fn repair(cluster: &mut Deployment) -> Outcome {
     const INTERNAL: [&str; 2] = ["__consumer_offsets", "__transaction_state"];
     (1..=3).for_each(|id| cluster.define(id, &voter_command(id)));
     cluster.start_all()?;

@@ -2,7 +2,7 @@
 
 mod takeover;
 
-use super::cluster::Cluster;
+use super::cluster::Deployment;
 use super::manual::swap_nodes;
 use super::{Drill, Outcome, ensure, releases};
 use crate::foreign;
@@ -57,7 +57,7 @@ pub const DRILLS: &[Drill] = &[
     },
 ];
 
-fn restore(cluster: &mut Cluster) -> Outcome {
+fn restore(cluster: &mut Deployment) -> Outcome {
     define_brokers(cluster)?;
     cluster.start_all()?;
     cluster.populate()?;
@@ -101,7 +101,7 @@ fn restore(cluster: &mut Cluster) -> Outcome {
 }
 
 /// Only a broker with the newest copy accepts the command.
-fn repair(cluster: &mut Cluster, apply: &str) -> Outcome {
+fn repair(cluster: &mut Deployment, apply: &str) -> Outcome {
     cluster.wait("the repair", |cluster| {
         ensure((1..=3).any(|id| cluster.run(&swap_nodes(apply, [1, id])).is_ok()), "every broker refuses")
     })?;
@@ -109,7 +109,7 @@ fn repair(cluster: &mut Cluster, apply: &str) -> Outcome {
     cluster.verify()
 }
 
-fn gap(cluster: &mut Cluster) -> Outcome {
+fn gap(cluster: &mut Deployment) -> Outcome {
     define_brokers(cluster)?;
     let old = releases::binary("9a06232", &cluster.site.options)?;
     cluster.nodes.values_mut().for_each(|node| node.binary.clone_from(&old));
@@ -139,7 +139,7 @@ fn gap(cluster: &mut Cluster) -> Outcome {
     cluster.wait_output(&cluster.documented("topic list")?, "wells")
 }
 
-fn duplicate_id(cluster: &mut Cluster) -> Outcome {
+fn duplicate_id(cluster: &mut Deployment) -> Outcome {
     define_brokers(cluster)?;
     cluster.start_all()?;
     cluster.populate()?;
@@ -168,7 +168,7 @@ fn duplicate_id(cluster: &mut Cluster) -> Outcome {
     cluster.accept_changes(&["springs"])
 }
 
-fn move_to_quorum(cluster: &mut Cluster) -> Outcome {
+fn move_to_quorum(cluster: &mut Deployment) -> Outcome {
     define_brokers(cluster)?;
     cluster.start_all()?;
     cluster.populate()?;
@@ -198,14 +198,14 @@ fn move_to_quorum(cluster: &mut Cluster) -> Outcome {
 }
 
 /// Starts ZooKeeper, and defines three brokers that use it.
-pub fn define_brokers(cluster: &mut Cluster) -> Outcome {
+pub fn define_brokers(cluster: &mut Deployment) -> Outcome {
     cluster.settings += SESSION_TIMEOUT;
     let command = cluster.documented("vltava serve")?;
     (1..=3).for_each(|id| cluster.define(id, &swap_nodes(&command, [1, id])));
     start_zookeeper(cluster)
 }
 
-fn start_zookeeper(cluster: &mut Cluster) -> Outcome {
+fn start_zookeeper(cluster: &mut Deployment) -> Outcome {
     let classpath = match &cluster.site.options.kafka3 {
         Some(classpath) => classpath.clone(),
         None => foreign::install_kafka().map(|()| foreign::classpath())?,
@@ -228,14 +228,14 @@ fn start_zookeeper(cluster: &mut Cluster) -> Outcome {
     })
 }
 
-fn restore_backup(cluster: &mut Cluster) -> Outcome {
+fn restore_backup(cluster: &mut Deployment) -> Outcome {
     cluster.services.clear();
     cluster.run("rm -r zookeeper && cp -r backup zookeeper")?;
     start_zookeeper(cluster)
 }
 
 /// Creates a topic with records that must survive from now on.
-fn create_topic(cluster: &mut Cluster, name: &str, replicas: &str) -> Outcome {
+fn create_topic(cluster: &mut Deployment, name: &str, replicas: &str) -> Outcome {
     let create = format!("vltava topic create {name} --replica-assignment {replicas} --if-not-exists");
     cluster.wait("a new topic", |cluster| cluster.admin(&create))?;
     // Kafka acknowledges the creation before all of its brokers know the topic.

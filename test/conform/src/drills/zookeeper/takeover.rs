@@ -2,7 +2,7 @@
 
 use super::{JAVA, SESSION_TIMEOUT, create_topic, start_zookeeper};
 use crate::drills::Outcome;
-use crate::drills::cluster::{Cluster, SETTINGS};
+use crate::drills::cluster::{Deployment, SETTINGS};
 use crate::drills::manual::port;
 use crate::foreign;
 
@@ -10,7 +10,7 @@ const KAFKA: &str = "bin/kafka-server-start.sh config/server.properties";
 const LOG_ERRORS: &str = "log4j.rootLogger=ERROR,out\nlog4j.appender.out=org.apache.log4j.ConsoleAppender\n\
                           log4j.appender.out.layout=org.apache.log4j.SimpleLayout\n";
 
-pub fn import(cluster: &mut Cluster) -> Outcome {
+pub fn import(cluster: &mut Deployment) -> Outcome {
     let (apply, serve) = (cluster.documented("--apply")?, cluster.documented("vltava serve")?);
     start_kafka(cluster)?;
     // Mistake: Kafka is still running on the other nodes.
@@ -44,7 +44,7 @@ pub fn import(cluster: &mut Cluster) -> Outcome {
     start(cluster, &serve)
 }
 
-pub fn keep(cluster: &mut Cluster) -> Outcome {
+pub fn keep(cluster: &mut Deployment) -> Outcome {
     let (apply, serve) = (cluster.documented("--in-zookeeper")?, cluster.documented("vltava serve")?);
     let back = cluster.documented("--back --apply")?;
     start_kafka(cluster)?;
@@ -77,16 +77,16 @@ fn on(id: u16, command: &str) -> String {
 }
 
 /// Retries while the sessions of killed brokers expire.
-fn run_on_all(cluster: &mut Cluster, command: &str) -> Outcome {
+fn run_on_all(cluster: &mut Deployment, command: &str) -> Outcome {
     (1..=3).try_for_each(|id| cluster.wait_output(&on(id, command), ""))
 }
 
-fn start(cluster: &mut Cluster, command: &str) -> Outcome {
+fn start(cluster: &mut Deployment, command: &str) -> Outcome {
     (1..=3).for_each(|id| cluster.define(id, &on(id, command)));
     cluster.start_all()
 }
 
-fn start_kafka(cluster: &mut Cluster) -> Outcome {
+fn start_kafka(cluster: &mut Deployment) -> Outcome {
     let classpath = cluster.site.options.kafka3.clone().map_or_else(foreign::install_kafka3, Ok)?;
     cluster.site.write("start", &format!("#!/bin/sh\nexec {JAVA} -cp '{classpath}' kafka.Kafka \"$@\"\n"))?;
     cluster.run("install -D start bin/kafka-server-start.sh")?;

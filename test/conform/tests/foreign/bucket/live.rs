@@ -2,7 +2,7 @@
 
 use super::proxy::{self, Action};
 use crate::tiered::{SERVE, check};
-use conform_suite::drills::cluster::Cluster;
+use conform_suite::drills::cluster::Deployment;
 use conform_suite::drills::{Outcome, ensure};
 use conform_suite::minio::Minio;
 use std::sync::OnceLock;
@@ -66,7 +66,7 @@ fn throttle(minio: &Minio, period: u64) -> Outcome<String> {
 }
 
 /// All at once, and each must succeed at its first attempt.
-fn run_commands(cluster: &mut Cluster, minio: &Minio, round: &str) -> Outcome {
+fn run_commands(cluster: &mut Deployment, minio: &Minio, round: &str) -> Outcome {
     cluster.admin(&format!("vltava topic create doomed-{round} --partitions 1"))?;
     cluster.admin(&format!("seq 10 | vltava produce doomed-{round}"))?;
     let reports = ["restore", "restore --list", "bucket verify", "bucket verify --read", "bucket deleted"];
@@ -92,7 +92,7 @@ fn run_commands(cluster: &mut Cluster, minio: &Minio, round: &str) -> Outcome {
 }
 
 /// `source` is a topic, with options.
-fn check_records(cluster: &Cluster, source: &str) -> Outcome {
+fn check_records(cluster: &Deployment, source: &str) -> Outcome {
     let output =
         cluster.run(&format!("vltava consume {source} --from-beginning --exit-at-end --format '%o %v' 2>/dev/null"))?;
     let is_intact = |(count, line): (usize, &str)| {
@@ -109,7 +109,7 @@ fn check_records(cluster: &Cluster, source: &str) -> Outcome {
 
 /// Waits until each of `TOPICS` has data objects, and `holds` for its id and all their keys. Returns those.
 fn wait_for_objects(
-    cluster: &mut Cluster,
+    cluster: &mut Deployment,
     minio: &Minio,
     what: &str,
     holds: impl Fn(&str, &[String]) -> bool,
@@ -130,7 +130,7 @@ fn wait_for_objects(
 }
 
 /// Only its deletion uploads this topic.
-fn undelete_and_purge(cluster: &mut Cluster, minio: &Minio) -> Outcome {
+fn undelete_and_purge(cluster: &mut Deployment, minio: &Minio) -> Outcome {
     let options = throttle(minio, 3)?;
     cluster.admin("vltava config alter --broker default vltava.remote.upload.interval.ms=300000")?;
     cluster.admin("vltava topic create brief --partitions 2")?;
@@ -145,7 +145,7 @@ fn undelete_and_purge(cluster: &mut Cluster, minio: &Minio) -> Outcome {
 }
 
 /// The objects that the first read-only restore has seen were merged long ago.
-fn check_rehearsal(cluster: &mut Cluster, minio: &Minio) -> Outcome {
+fn check_rehearsal(cluster: &mut Deployment, minio: &Minio) -> Outcome {
     let _node = cluster
         .spawn(&format!("exec vltava serve --data-dir first --node-id 1 --listen :9392 {}", throttle(minio, 20)?))?;
     ["merged", "compacted"].iter().try_for_each(|topic| {

@@ -4,14 +4,14 @@ mod live;
 mod proxy;
 
 use crate::tiered::{SERVE, check, check_with};
-use conform_suite::drills::cluster::Cluster;
+use conform_suite::drills::cluster::Deployment;
 use conform_suite::drills::tiering::wait_uploaded;
 use conform_suite::drills::{Outcome, ensure};
 use conform_suite::minio::{BucketKind, Minio};
 use proxy::Action;
 
 /// Starts a broker with a topic `rivers`, whose offsets 0 to 9 and 10 to 19 are two segments in the bucket.
-fn start(cluster: &mut Cluster, options: &str) -> Outcome {
+fn start(cluster: &mut Deployment, options: &str) -> Outcome {
     cluster.serve(1, &format!("{SERVE} {options} --set vltava.remote.upload.interval.ms=300"))?;
     cluster.wait_healthy()?;
     cluster.admin("vltava topic create rivers --partitions 1")?;
@@ -22,7 +22,7 @@ fn start(cluster: &mut Cluster, options: &str) -> Outcome {
     cluster.wait_output(&format!("vltava bucket verify --topic rivers {options}"), "intact and restorable")
 }
 
-fn delete_topic(cluster: &mut Cluster, minio: &Minio) -> Outcome {
+fn delete_topic(cluster: &mut Deployment, minio: &Minio) -> Outcome {
     cluster.admin("vltava topic delete rivers")?;
     cluster.wait_output(&format!("vltava bucket deleted --json {}", minio.options()), "\"state\":\"deleted\"")
 }
