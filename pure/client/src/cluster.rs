@@ -666,7 +666,7 @@ impl Cluster {
         let by = now.plus_ms(timeout_ms.min(max_ms));
         let session_percent = if self.options.sasl.is_some() { 85 + self.rng.below(11) } else { 0 };
         let stats_index = self.stats.connect(&host, port);
-        let link = Connection::new(&self.options, by, session_percent, ((host.clone(), port), stats_index));
+        let link = Connection::new(&self.options, by, session_percent, (host.clone(), port), stats_index);
         self.links.insert(id, (peer, link));
         self.transmits.push_back(Transmit::Connect { link: id, host, port });
         Some(id)

@@ -134,7 +134,8 @@ impl Connection {
         options: &Options,
         connect_by: Instant,
         session_percent: u64,
-        (address, stats_index): ((String, u16), usize),
+        address: (String, u16),
+        stats_index: usize,
     ) -> Connection {
         Connection {
             stats_index,

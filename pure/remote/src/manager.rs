@@ -289,7 +289,8 @@ impl Manager {
         now: Instant,
         partition: TopicPartition,
         log: &Log,
-        (epoch, stable): (LeaderEpoch, Offset),
+        epoch: LeaderEpoch,
+        stable: Offset,
     ) -> Progress {
         let writer = self.partitions.get_mut(&partition).and_then(|state| state.writer.as_mut());
         let progress = writer

@@ -98,7 +98,7 @@ fn check_locally(shard: &Shard, request: &Request, resource: &Resource, change: 
         kafka.check_configs(resource, &current, next)?;
         // A forwarding broker has done this, perhaps as Kafka with its own plugins.
         if request.envelope.is_none() {
-            config::check_change_for_kafka(settings, image.metadata_version(), resource, (&current, next))?;
+            config::check_change_for_kafka(settings, image.metadata_version(), resource, &current, next)?;
         }
     }
     // The controller does not know the static settings that these changes must fit.

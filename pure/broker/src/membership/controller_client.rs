@@ -252,20 +252,26 @@ impl Membership {
         };
         // Controllers that support cordons have version 2.
         let version = if request.cordoned_log_dirs.is_some() { 2 } else { 1 };
-        let call = (RpcChannel::Heartbeat, version, &request);
-        self.call_controller_then(context, call, to, |membership, now, response| {
-            if let Some(bytes) = tagged(&response.unknown_tagged_fields, METADATA_OFFSET_TAG) {
-                membership.staleness.note_offset(now, types::Offset(i64::from_be_bytes(bytes)));
-            }
-            match response.error_code {
-                ErrorCode::NONE => Outcome::Controller(Reply::Heartbeat(Ok(HeartbeatReply {
-                    is_caught_up: response.is_caught_up,
-                    is_fenced: response.is_fenced,
-                    should_shut_down: response.should_shut_down,
-                }))),
-                code => refusal(code),
-            }
-        });
+        self.call_controller_then(
+            context,
+            RpcChannel::Heartbeat,
+            version,
+            &request,
+            to,
+            |membership, now, response| {
+                if let Some(bytes) = tagged(&response.unknown_tagged_fields, METADATA_OFFSET_TAG) {
+                    membership.staleness.note_offset(now, types::Offset(i64::from_be_bytes(bytes)));
+                }
+                match response.error_code {
+                    ErrorCode::NONE => Outcome::Controller(Reply::Heartbeat(Ok(HeartbeatReply {
+                        is_caught_up: response.is_caught_up,
+                        is_fenced: response.is_fenced,
+                        should_shut_down: response.should_shut_down,
+                    }))),
+                    code => refusal(code),
+                }
+            },
+        );
     }
 
     fn create_topics(&mut self, context: &mut Context, wanted: Vec<NewTopic>, to: ReplyTo) {
@@ -300,7 +306,7 @@ impl Membership {
         to: ReplyTo,
         read: impl FnOnce(C::Response) -> Outcome + Send + 'static,
     ) {
-        self.call_controller_then(context, (channel, version, request), to, |_, _, response| read(response));
+        self.call_controller_then(context, channel, version, request, to, |_, _, response| read(response));
     }
 
     fn call_controller_then<C: wire::Call>(

@@ -84,8 +84,8 @@ impl Storage {
 
 impl Hosted {
     pub fn read_config(&self, context: &Context) -> ShareDelivery {
-        let group = (&self.key.group, self.storage.has_safe_defaults);
-        ShareDelivery::of(&context.image, &context.settings.values, group, self.key.partition.topic)
+        let (group, has_safe_defaults) = (&self.key.group, self.storage.has_safe_defaults);
+        ShareDelivery::of(&context.image, &context.settings.values, group, has_safe_defaults, self.key.partition.topic)
     }
 
     pub fn next_state_command(&mut self, context: &Context, replica: &Replica) -> Option<Command> {

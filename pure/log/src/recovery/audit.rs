@@ -59,7 +59,8 @@ impl Audit {
     /// Changes no file. `damaged` is set for a log that is to open despite damage, and names the segments that have failed so far.
     pub(crate) fn new(
         recovery: &Recovery,
-        (evidence, list): (Evidence, &SegmentList),
+        evidence: Evidence,
+        list: &SegmentList,
         contents: &Contents,
         damaged: Option<&BTreeSet<Offset>>,
     ) -> Result<Audit, Error> {
@@ -100,12 +101,12 @@ impl Audit {
         let listed = audit.list.0.iter().filter(|it| it.is_suspect && is_current).map(|it| it.base);
         let suspects = BTreeSet::from_iter(listed.chain(damaged.into_iter().flatten().copied()));
         let bases = audit.list.0.iter().map(|it| &it.base).chain(audit.sizes.keys()).chain(&suspects);
-        let verdict = |base| certainty.verdict(|fact| audit.holds(fact, recovery, (base, suspects.contains(&base))));
+        let verdict = |base| certainty.verdict(|fact| audit.holds(fact, recovery, base, suspects.contains(&base)));
         audit.verdicts = bases.map(|base| (*base, verdict(*base))).collect();
         Ok(audit)
     }
 
-    fn holds(&self, fact: Fact, recovery: &Recovery, (base, is_damaged): (Offset, bool)) -> bool {
+    fn holds(&self, fact: Fact, recovery: &Recovery, base: Offset, is_damaged: bool) -> bool {
         let (listed, size) = (self.list.get(base), self.size(base).unwrap_or(0));
         let (active, end) = self.summary().map(|summary| (summary.active, summary.end)).unwrap_or_default();
         let has_size = listed.is_some_and(|listed| self.has_size(listed));

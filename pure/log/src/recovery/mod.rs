@@ -164,7 +164,7 @@ impl Recovery {
         }
         rewritten::expire(dir, &mut contents, list)?;
         log.restore_segments(self.now, list, &mut contents, &mut report.notes);
-        let audit = Audit::new(self, (evidence, list), &contents, damaged)?;
+        let audit = Audit::new(self, evidence, list, &contents, damaged)?;
         self.remove_stale_segments(&mut log, &audit, &mut contents, &mut report)?;
         Examination { recovery: self, audit: &audit, contents: &contents }.check_files(&mut log)?;
         // Retention may have deleted a damaged segment since.

@@ -114,7 +114,7 @@ pub(super) fn finish(
     rewriter.log.limit_quarantine();
     if ending == Ending::Repaired && !is_emptied {
         let contents = leftovers::clear(recovery.partition_dir(), &mut Vec::new())?;
-        survey.outdated_sizes = changed_sizes(&Audit::new(recovery, (evidence, list), &contents, None)?).collect();
+        survey.outdated_sizes = changed_sizes(&Audit::new(recovery, evidence, list, &contents, None)?).collect();
     }
     if ending == Ending::GivenUp && !is_emptied {
         recovery.disk.sync_folder(&recovery.identity.folder)?;

@@ -93,7 +93,7 @@ impl Survey {
         let stored = recovery.load_epochs(&contents)?.unwrap_or_default();
         let confirms = |epochs: &Epochs| evidence.summary.is_some_and(|it| it.confirms(epochs));
         let (is_stored_current, stored_max) = (confirms(&stored), stored.latest().unwrap_or(LeaderEpoch::NONE));
-        let audit = Audit::new(recovery, (evidence, list), &contents, None)?;
+        let audit = Audit::new(recovery, evidence, list, &contents, None)?;
         survey.stored_epochs = StoredEpochs::new(stored, &audit, recovery.trust, required_end);
         Surveyor {
             recovery,

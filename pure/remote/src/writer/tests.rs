@@ -154,7 +154,7 @@ impl Node {
 
     /// The end that it reports for the restore point.
     fn reported(&mut self) -> Option<i64> {
-        let progress = self.manager.progress(self.now.at, PARTITION, &self.log, (self.epoch, self.log.end_offset()));
+        let progress = self.manager.progress(self.now.at, PARTITION, &self.log, self.epoch, self.log.end_offset());
         progress.uploaded.map(|it| it.end.0)
     }
 }
@@ -203,7 +203,7 @@ fn a_leader_change_does_not_delay_an_upload() {
         node.write();
         node.wait(0);
         assert_eq!(stored(&*node.bucket, &keys()).len(), uploads + 1, "{uploads} {has_claimed} {uncommitted}");
-        let progress = node.manager.progress(node.now.at, PARTITION, &node.log, (node.epoch, node.log.end_offset()));
+        let progress = node.manager.progress(node.now.at, PARTITION, &node.log, node.epoch, node.log.end_offset());
         assert_eq!(progress.age_ms, Some(INTERVAL_MS / 2), "the upload moves the restore point");
     }
 }

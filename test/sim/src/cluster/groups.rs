@@ -172,7 +172,7 @@ impl Cluster {
             self.scenario.topics.push(topic);
         }
         let shared = (self.scenario.oracle.clone(), history.clone());
-        world.add_actor(Box::new(GroupOperator::new(self.client_options(), shared, (setup, replicas))));
+        world.add_actor(Box::new(GroupOperator::new(self.client_options(), shared, setup, replicas)));
         let deadline = world.now().at.plus_ms(RECOVERY_MS);
         while !history.borrow().is_set_up {
             assert!(world.now().at < deadline, "the topics and group configs do not exist after {RECOVERY_MS} ms");

@@ -15,7 +15,7 @@ impl RemoteStorage {
             let Some(log) = replica.log() else { continue };
             let (leader_epoch, stable, is_uploaded) =
                 (replica.leader_epoch(), replica.last_stable_offset(), log.config().remote.uploads);
-            let mut progress = self.manager.progress(context.now.at, partition, log, (leader_epoch, stable));
+            let mut progress = self.manager.progress(context.now.at, partition, log, leader_epoch, stable);
             // A copied transaction stays open while its link is paused. Nothing here depends on it, not even a copied group offset.
             let is_mirror = context.image.read_only_mirror(partition.topic).is_some();
             if is_mirror

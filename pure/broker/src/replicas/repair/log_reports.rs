@@ -103,7 +103,9 @@ impl Replicas {
         let after_ms = match outcome {
             Outcome::Controller(Reply::ReportLogs(Ok(waiting))) => {
                 for (partition, wait) in waiting {
-                    wait.start.into_iter().for_each(|start| self.adopt_start(context, partition, start));
+                    wait.start
+                        .into_iter()
+                        .for_each(|(epoch, start)| self.adopt_start(context, partition, epoch, start));
                     let reports = &mut self.repairs.reports;
                     reports.waiting.extend(reports.sent.contains(&partition).then_some((partition, wait.reason)));
                 }

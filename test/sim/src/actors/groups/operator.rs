@@ -41,8 +41,10 @@ pub struct GroupOperator {
 impl GroupOperator {
     pub fn new(
         options: Options,
-        (oracle, history): (SharedOracle, SharedHistory),
-        (setup, replicas): (Vec<Request>, i16),
+        oracle: SharedOracle,
+        history: SharedHistory,
+        setup: Vec<Request>,
+        replicas: i16,
     ) -> GroupOperator {
         let protection =
             history.borrow().has_delay().then(|| ("vltava.deletion.protection".to_owned(), "true".to_owned()));
