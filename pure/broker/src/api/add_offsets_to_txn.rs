@@ -32,7 +32,7 @@ pub(crate) fn start(shard: &mut Shard, request: Request, body: AddOffsetsToTxnRe
         let id = body.transactional_id;
         let producer = producer(body.producer_id, body.producer_epoch);
         let partitions = [(Text::from_static(CONSUMER_OFFSETS), partition.partition)].into();
-        add(shard, (request.slot.connection, &id, producer), partitions, move |shard, code| {
+        add(shard, request.slot.connection, &id, producer, partitions, move |shard, code| {
             let code = as_known(&request, 2, code);
             respond(shard, &request, code)
         })

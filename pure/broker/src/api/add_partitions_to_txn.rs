@@ -40,7 +40,7 @@ pub(crate) fn start(shard: &mut Shard, request: Request, body: AddPartitionsToTx
         return respond(&request, &topics, |place| not_attempted(&faults, place));
     }
     let producer = producer(body.v3_and_below_producer_id, body.v3_and_below_producer_epoch);
-    add(shard, (request.slot.connection, &id, producer), places, move |shard, code| {
+    add(shard, request.slot.connection, &id, producer, places, move |shard, code| {
         let code = as_known(&request, 2, code);
         shard.context.metrics.error(request.key, code);
         respond(&request, &topics, |_| code)
@@ -113,6 +113,7 @@ fn for_brokers(shard: &mut Shard, request: Request, transactions: Vec<AddPartiti
             bumps_epoch: !transaction.verify_only,
             // Other requests from brokers queue behind this one on the same connection.
             is_patient: false,
+            connection: None,
         };
         let command = if transaction.verify_only { Command::Verify(add) } else { Command::AddPartitions(add) };
         Transactions::shard_op(&shard.context, &transaction.transactional_id, command)

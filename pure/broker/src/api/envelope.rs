@@ -17,7 +17,7 @@ pub(crate) fn start(shard: &mut Shard, request: Request, body: Reader) -> Result
     if !shard.membership.is_active_controller(&shard.context) || !has_acls {
         return Ok(refuse(shard, &request, ErrorCode::NOT_CONTROLLER));
     }
-    if !shard.context.node.repeated_attempts.admit(&forwarded.unknown_tagged_fields) {
+    if !shard.repeated_attempts.admit(&forwarded.unknown_tagged_fields) {
         types::mark!("overtaken-envelope-refused");
         return Ok(refuse(shard, &request, ErrorCode::NOT_CONTROLLER));
     }

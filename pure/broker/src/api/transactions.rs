@@ -7,7 +7,7 @@ use crate::membership::producer_ids;
 use ::metadata::controller::Reply as Decided;
 use coordinator::machine::Producer;
 use coordinator::transaction::command::AddPartitions;
-use coordinator::transaction::{Command, NamedPartition, Reply};
+use coordinator::transaction::{Command, ConnectionId, NamedPartition, Reply};
 use std::collections::BTreeSet;
 use types::{ErrorCode, ProducerEpoch, ProducerId, Text};
 
@@ -104,12 +104,15 @@ pub(super) fn with_topic(
 /// Adds partitions to a transaction, for a client that adds them explicitly.
 pub(super) fn add(
     shard: &mut Shard,
-    (connection, id, producer): (ConnId, &Text, Producer),
+    connection: ConnId,
+    id: &Text,
+    producer: Producer,
     partitions: BTreeSet<NamedPartition>,
     then: impl FnOnce(&mut Shard, ErrorCode) -> Step + Send + 'static,
 ) -> Step {
-    shard.context.node.producer_connections.note((id, producer), connection);
-    let add = AddPartitions { id: id.detached(), producer, partitions, bumps_epoch: false, is_patient: true };
+    let connection = Some(ConnectionId(connection.0));
+    let add =
+        AddPartitions { id: id.detached(), producer, partitions, bumps_epoch: false, is_patient: true, connection };
     coordinate(shard, id, Command::AddPartitions(add), |shard, reply| {
         let code = match reply {
             Ok(Reply::AddPartitions(code)) | Err(code) => code,
@@ -143,7 +146,8 @@ pub(super) fn join(
     then: impl FnOnce(&mut Shard, &dyn Fn(&NamedPartition) -> ErrorCode) -> Step + Send + 'static,
 ) -> Step {
     let bumps_epoch = how == Joining::Add;
-    let add = AddPartitions { id: id.detached(), producer, partitions, bumps_epoch, is_patient: true };
+    let add =
+        AddPartitions { id: id.detached(), producer, partitions, bumps_epoch, is_patient: true, connection: None };
     let command = if bumps_epoch { Command::AddPartitions(add) } else { Command::Verify(add) };
     coordinate(shard, id, command, |shard, reply| match reply {
         Ok(Reply::AddPartitions(code)) => then(shard, &|_| code),

@@ -8,7 +8,7 @@ use super::transactions::producer;
 use super::{Outcome, PartitionOp, Request, Shard, ShardOp, Step};
 use crate::coordinators::txn_markers::leader_epochs;
 use crate::interface::operation::Marker;
-use crate::interface::rpc::{DECIDED_AT_TAG, LEADER_EPOCHS_TAG, tagged};
+use crate::interface::rpc::{Attempt, DECIDED_AT_TAG, LEADER_EPOCHS_TAG, tagged};
 use ::metadata::acl::Operation;
 use types::{ErrorCode, LeaderEpoch, PartitionIndex, Timestamp, TopicId};
 use wire::write_txn_markers_request::{WritableTxnMarker, WritableTxnMarkerTopic};
@@ -26,10 +26,6 @@ pub(crate) fn start(shard: &mut Shard, request: Request, body: WriteTxnMarkersRe
     let mut shard_ops = Vec::new();
     for entry in &body.markers {
         let fields = &entry.unknown_tagged_fields;
-        // Should two shards share an id by chance, the failure advances this one's attempt until it is admitted.
-        if allowed.is_ok() && !shard.context.node.repeated_attempts.admit(fields) {
-            return Step::Close("a transaction marker arrived on a connection that its sender has replaced".to_owned());
-        }
         let epochs = tagged(fields, LEADER_EPOCHS_TAG).map(i64::from_be_bytes);
         let is_stale = epochs.is_some_and(|epochs| epochs < leader_epochs(&shard.context, entry));
         let allowed = allowed.and(if is_stale { Err(ErrorCode::NOT_LEADER_OR_FOLLOWER) } else { Ok(()) });
@@ -39,17 +35,26 @@ pub(crate) fn start(shard: &mut Shard, request: Request, body: WriteTxnMarkersRe
             coordinator_epoch: LeaderEpoch(entry.coordinator_epoch),
             bumped_epoch: entry.transaction_version >= 2,
             decided_at: tagged(fields, DECIDED_AT_TAG).map(i64::from_be_bytes).map(Timestamp),
+            attempt: Attempt::from_fields(fields),
+            leader_epoch: None,
         };
         for topic in &entry.topics {
             let shard_op = |index: &i32| {
                 let resolve = |()| shard.resolve(TopicId::ZERO, &topic.name, PartitionIndex(*index));
                 let resolved = allowed.and_then(resolve);
+                // The sum was compared with this shard's image. The partition checks that its epoch has not advanced since.
+                let state = epochs.and(resolved.ok()).and_then(|partition| shard.context.image.partition(partition));
+                let marker = Marker { leader_epoch: state.map(|state| state.leader_epoch), ..marker };
                 ShardOp::of_partition(resolved, PartitionOp::Mark { marker, by })
             };
             shard_ops.extend(topic.partition_indexes.iter().map(shard_op));
         }
     }
     Step::all(shard_ops, move |shard, outcomes| {
+        // Should two senders share an id by chance, the failure advances this one's attempt until it is admitted.
+        if outcomes.iter().any(|outcome| matches!(outcome, Outcome::Overtaken)) {
+            return Step::Close("a transaction marker arrived on a connection that its sender has replaced".to_owned());
+        }
         let mut outcomes = outcomes.into_iter();
         let mut part = |partition_index: i32| {
             let error_code = match outcomes.next() {

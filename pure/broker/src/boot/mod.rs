@@ -26,6 +26,7 @@ use crate::membership::broker_lifecycle::Lifecycle;
 use crate::membership::controller::ControllerHost;
 use crate::membership::metadata_store::{MetadataStore, StoreResources, local_copy};
 use crate::membership::{Membership, relocation};
+use crate::requests::forward_attempts::RepeatedAttempts;
 use crate::shard::{Parts, Shard};
 use crate::takeover;
 use log::{Disk, DynDisk};
@@ -142,8 +143,6 @@ pub fn boot(start: Start, storage: Option<Arc<remote::Storage>>, memory: Arc<Bud
         opened_shards: Arc::default(),
         follower_session_bytes: Arc::default(),
         has_lagging_shard: Arc::default(),
-        repeated_attempts: Arc::new(crate::interface::forward_attempts::RepeatedAttempts::new()),
-        producer_connections: Arc::new(crate::interface::producer_connections::ProducerConnections::new()),
         cleaner_schedule: Default::default(),
         id: owner.node_id,
         cluster_id: owner.cluster_id.clone(),
@@ -214,6 +213,7 @@ pub fn boot(start: Start, storage: Option<Arc<remote::Storage>>, memory: Arc<Bud
     let active_controller =
         alone.then(|| ActiveController { holder: node.id, epoch: controller_host.store.epoch().0, address: None });
     let shard_map = Arc::new(ShardMap::new(node.id, node.data_shard_count(), &image));
+    let repeated_attempts = Arc::new(RepeatedAttempts::new());
     let node = Arc::new(node);
     let mut front = Some((Box::new(controller_host), lifecycle.map(Box::new)));
     let shards = (0..node.shards).map(|number| {
@@ -224,6 +224,7 @@ pub fn boot(start: Start, storage: Option<Arc<remote::Storage>>, memory: Arc<Bud
             node: node.clone(),
             image: image.clone(),
             shard_map: shard_map.clone(),
+            repeated_attempts: repeated_attempts.clone(),
             membership: Membership::new(active_controller.clone(), alone, front.take()),
             given: settings.clone(),
             directories: directories.clone(),

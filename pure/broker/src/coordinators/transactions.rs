@@ -9,9 +9,9 @@ use crate::interface::operation::{Outcome, ReplyTo, ShardOp};
 use crate::interface::rpc::{EncodedRpc, Rpc, RpcChannel, RpcError, RpcResult, decode_result};
 use crate::replicas::Replicas;
 use coordinator::transaction::command::AddPartitions;
-use coordinator::transaction::{Command, Coordinator, NamedPartition, Reply};
+use coordinator::transaction::{Command, Coordinator, NamedPartition, Reply, SavedConnections};
 use metadata::names::TRANSACTION_STATE;
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::task::Poll::{self, Pending, Ready};
 use types::{ErrorCode, Instant, PartitionIndex, Text, Timestamp, TopicPartition};
 use wire::add_partitions_to_txn_request::{AddPartitionsToTxnTopic, AddPartitionsToTxnTransaction};
@@ -31,6 +31,8 @@ pub(crate) struct Transactions {
     pub(super) markers: Markers,
     /// Requests to retry, because the last transaction was not completed.
     retries: Vec<PendingRpc>,
+    /// What each coordinator knew when it was last unloaded, so that it still recognizes a late EndTxn if it returns.
+    saved_connections: BTreeMap<PartitionIndex, SavedConnections>,
     pub(super) events: VecDeque<Event>,
 }
 
@@ -123,9 +125,14 @@ impl Transactions {
         leads: bool,
     ) {
         self.markers.forget(partition.partition);
+        if let Some(active) = self.host.active(partition.partition) {
+            self.saved_connections.insert(partition.partition, active.save_connections());
+        }
         match leads {
             true => {
-                let machine = Coordinator::new(context.transaction_config());
+                let mut machine = Coordinator::new(context.transaction_config());
+                machine
+                    .restore_connections(self.saved_connections.get(&partition.partition).cloned().unwrap_or_default());
                 self.host.host(context, replicas, partition, machine);
                 self.begin_marking(context, replicas);
             }

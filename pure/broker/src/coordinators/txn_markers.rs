@@ -6,21 +6,20 @@
 //!
 //! - Only a response to the newest *attempt* counts. One from before a reload of the coordinator does not show that
 //!   the newer copy has arrived.
-//! - A request names its `Markers::generation`. A leader that has received the retry refuses the copy that stayed in
-//!   the failed connection.
+//! - A request names its `Markers::generation`. A partition that has received the retry refuses the copy that stayed in
+//!   the failed connection (`replicas::marker_attempts`).
 //! - It also names its `leader_epochs`, because a former leader that returns has not received the retry.
 //! - A partition refuses a copy with an older coordinator epoch than it has seen.
 //!
-//! Nothing stops a deposed coordinator's copy if its successor had no marker left to write. The second and third rule
-//! apply when a request starts, so they also miss a copy whose shard then stalls before it passes the marker on.
+//! The partition applies the last three rules when it appends the marker, so they hold wherever the copy was delayed.
+//! Nothing stops a deposed coordinator's copy if its successor had no marker left to write.
 
 use crate::context::{Context, Deadline};
 use crate::coordinators::transactions::{Event, by_topic, find};
 use crate::coordinators::{Transactions, host};
-use crate::interface::forward_attempts::Attempt;
 use crate::interface::operation::{Marker, Outcome, PartitionOp, ShardOp};
 use crate::interface::rpc::{ATTEMPT_TAG, DECIDED_AT_TAG, LEADER_EPOCHS_TAG, tagged_fields};
-use crate::interface::rpc::{Address, Rpc, RpcChannel, decode_result};
+use crate::interface::rpc::{Address, Attempt, Rpc, RpcChannel, decode_result};
 use crate::interface::{Level, LogFields};
 use crate::replicas::Replicas;
 use coordinator::transaction::{Coordinator, MarkerRequest, NamedPartition, Next};
@@ -44,7 +43,7 @@ type Key = (PartitionIndex, Text);
 pub(super) struct Markers {
     in_flight: BTreeMap<Key, InFlight>,
     attempts: u64,
-    /// Shared by all transactions of this shard, and advanced when a request fails. It never decreases on one connection.
+    /// The attempt that requests name. All transactions of this shard share it, and it advances when a request fails.
     generation: Option<Attempt>,
     retry_at: Option<Instant>,
     muted_until: Instant,
@@ -118,7 +117,15 @@ impl Transactions {
             return self.on_results(context, replicas, &key, self.markers.attempts, Vec::new());
         }
         let MarkerRequest { producer, commit, coordinator_epoch, bumped_epoch, .. } = *marking;
-        let marker = Marker { producer, commit, coordinator_epoch, bumped_epoch, decided_at: *decided_at };
+        let marker = Marker {
+            producer,
+            commit,
+            coordinator_epoch,
+            bumped_epoch,
+            decided_at: *decided_at,
+            attempt: None,
+            leader_epoch: None,
+        };
         for (leader, places) in by_leader {
             match context.broker_address(leader) {
                 _ if leader == context.node.id => self.mark_here(context, &key, marker, places),

@@ -228,6 +228,12 @@ impl Driver {
         assert!(self.blocked.replace((shard, Vec::new())).is_none(), "a shard is already blocked");
     }
 
+    /// Takes the messages that wait for the blocked shard. Pushing them later simulates a sender that has stalled.
+    pub fn take_blocked_messages(&mut self) -> Vec<Input> {
+        let Some((_, waiting)) = &mut self.blocked else { return Vec::new() };
+        waiting.extract_if(.., |input| matches!(input, Input::FromShard { .. })).collect()
+    }
+
     /// Queues the inputs that waited for the blocked shard. Returns `false` if no shard is blocked.
     pub fn unblock(&mut self) -> bool {
         let Some((shard, waiting)) = self.blocked.take() else { return false };

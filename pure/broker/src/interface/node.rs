@@ -71,8 +71,6 @@ pub struct Node {
     pub(crate) follower_session_bytes: Arc<AtomicUsize>,
     /// A data shard has recently missed a ping.
     pub(crate) has_lagging_shard: Arc<AtomicBool>,
-    pub(crate) repeated_attempts: Arc<super::forward_attempts::RepeatedAttempts>,
-    pub(crate) producer_connections: Arc<super::producer_connections::ProducerConnections>,
     pub(crate) cleaner_schedule: Arc<CleanerSchedule>,
     pub(crate) cleaner_queue: Arc<super::cleaner_queue::CleanerQueue>,
     pub security: Security,

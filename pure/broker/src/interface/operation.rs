@@ -1,6 +1,7 @@
 //! The operations that a shard performs, and their outcomes.
 
 use crate::interface::repair::{ScrubRequest, ScrubState};
+use crate::interface::rpc::Attempt;
 use crate::interface::{ConnId, share, share_state};
 use crate::log_dir::CheckpointRow;
 use coordinator::machine::Producer;
@@ -243,6 +244,10 @@ pub struct Marker {
     /// The timestamp that the transaction's markers share, so that a restore keeps all or none. Without it, each leader uses
     /// its clock.
     pub decided_at: Option<types::Timestamp>,
+    /// The partition refuses the marker if it has had a later attempt of the same sender for this producer.
+    pub(crate) attempt: Option<Attempt>,
+    /// The partition refuses the marker in a later leader epoch, because another leader may have had its retry.
+    pub(crate) leader_epoch: Option<LeaderEpoch>,
 }
 
 /// Batches from a mirror link, which must begin at the log end offset. Without any, the outcome describes the log.
@@ -381,6 +386,8 @@ pub enum Outcome {
         message: String,
     },
     Produced(Appended),
+    /// A marker was not appended, because its retry reached the partition first.
+    Overtaken,
     /// Nothing was appended: the producer's transaction must first be verified with its coordinator.
     Unverified {
         question: u64,
@@ -466,7 +473,7 @@ impl Outcome {
         match self {
             Outcome::Refused { code, message } => (code, message),
             Outcome::Rejected { rejected, .. } => (rejected.code, rejected.message),
-            Outcome::Pending => (ErrorCode::REQUEST_TIMED_OUT, String::new()),
+            Outcome::Pending | Outcome::Overtaken => (ErrorCode::REQUEST_TIMED_OUT, String::new()),
             Outcome::Controller(reply) => match reply.into_refused() {
                 Some(refused) => (refused.code, refused.message),
                 None => foreign(),

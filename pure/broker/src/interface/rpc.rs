@@ -64,9 +64,9 @@ pub(crate) const CLOCK_TAG: u32 = 10_003;
 pub(crate) const METADATA_OFFSET_TAG: u32 = 10_004;
 /// The empty tagged field of a Fetch partition with which a follower says that consumers read from it. Apache Kafka ignores it.
 pub(crate) const CONSUMERS_TAG: u32 = 10_005;
-/// The tagged field of Envelope or a marker with its `forward_attempts::Attempt`. Apache Kafka and older releases ignore it.
+/// The tagged field of Envelope or a marker with its [`Attempt`]. Apache Kafka ignores it.
 pub(crate) const ATTEMPT_TAG: u32 = 10_006;
-/// The tagged field of a marker with its `txn_markers::leader_epochs`. Apache Kafka and older releases ignore it.
+/// The tagged field of a marker with its `txn_markers::leader_epochs`. Apache Kafka ignores it.
 pub(crate) const LEADER_EPOCHS_TAG: u32 = 10_007;
 /// The tagged field of a DeleteShareGroupState partition with the group's epoch. Apache Kafka and older releases ignore it.
 pub(crate) const GROUP_EPOCH_TAG: u32 = 10_008;
@@ -76,6 +76,37 @@ pub(crate) const KAFKA_DEFAULTS_TAG: u32 = 10_009;
 pub(crate) const UPLOAD_TAG: u32 = 10_010;
 /// The tagged field of ApiVersions that the response repeats. Apache Kafka and older releases ignore it.
 pub(crate) const ECHO_TAG: u32 = 10_100;
+
+/// The id of a request, and in the low bits how often it was sent before. With it, the receiver recognizes a copy that
+/// arrives after a retry. If two requests share an id by chance, one of them needs more attempts.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Attempt(pub u64);
+
+impl Attempt {
+    const COUNT_BITS: u32 = 16;
+
+    /// `source` is a connection or shard of the node. The wall clock distinguishes the node's restarts.
+    pub fn first(node: types::NodeId, source: u64, now: types::Timestamp) -> Attempt {
+        let time = now.0.cast_unsigned().rotate_left(10);
+        Attempt((source.rotate_left(30) ^ time ^ u64::from(node.0.cast_unsigned())) << Attempt::COUNT_BITS)
+    }
+
+    pub fn from_fields(fields: &TaggedFields) -> Option<Attempt> {
+        tagged(fields, ATTEMPT_TAG).map(u64::from_be_bytes).map(Attempt)
+    }
+
+    pub fn next(self) -> Attempt {
+        Attempt(self.0 + 1)
+    }
+
+    pub fn request_id(self) -> u64 {
+        self.0 >> Attempt::COUNT_BITS
+    }
+
+    pub fn is_retry(self) -> bool {
+        self.0.trailing_zeros() < Attempt::COUNT_BITS
+    }
+}
 
 /// Encodes fields whose tags ascend.
 pub(crate) fn tagged_fields<const N: usize>(values: impl IntoIterator<Item = (u32, [u8; N])>) -> TaggedFields {

@@ -16,6 +16,7 @@ mod health;
 mod held_memory;
 mod lifecycle;
 pub(crate) mod log_config;
+mod marker_attempts;
 mod metadata_updates;
 mod metrics;
 mod partition_map;
@@ -49,6 +50,7 @@ use directory_assignments::Assignments;
 use disk_space::DiskSpace;
 use health::Degraded;
 use log_config::Configs;
+use marker_attempts::MarkerAttempts;
 use metadata::controller::Command;
 use metadata_updates::Unapplied;
 use partitions::Work;
@@ -81,6 +83,7 @@ pub(crate) struct Replicas {
     pub unapplied: Unapplied,
     work: Work,
     verifications: TxnVerifications,
+    marker_attempts: MarkerAttempts,
     pub subscriptions: Subscriptions,
     degraded: Degraded,
     producer_memory: ProducerMemory,
@@ -130,6 +133,7 @@ impl Replicas {
             unapplied: Unapplied::default(),
             work: Work::default(),
             verifications: TxnVerifications::default(),
+            marker_attempts: MarkerAttempts::default(),
             subscriptions: Subscriptions::default(),
             degraded: Degraded::default(),
             producer_memory: ProducerMemory::new(context),

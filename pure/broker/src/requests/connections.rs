@@ -68,7 +68,7 @@ struct Session {
     muted: Option<Mute>,
     /// When it first got outdated metadata.
     misled_at: Option<Instant>,
-    /// One of its EndTxn requests was refused as possibly late; see `interface::producer_connections`.
+    /// One of its EndTxn requests was refused as possibly late; see `api::end_txn`.
     has_refused_end_txn: bool,
     meter: Meter,
 }

@@ -5,7 +5,7 @@
 //! changes.
 
 use crate::context::{Context, Deadline};
-use crate::interface::forward_attempts::Attempt;
+use crate::interface::rpc::Attempt;
 use crate::requests::{Request, SlotId};
 use bytes::Bytes;
 use metadata::capability::{self, Capability};

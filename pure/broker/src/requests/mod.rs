@@ -11,6 +11,7 @@ pub(crate) mod client_metrics;
 mod client_networks;
 pub(crate) mod connections;
 pub(crate) mod fetch_session;
+pub(crate) mod forward_attempts;
 pub(crate) mod forwarding;
 pub(crate) mod listener_policies;
 pub(crate) mod peer_auth;

@@ -2,8 +2,7 @@
 //! failover, a request is sent to the successor.
 
 use crate::interface::Frame;
-use crate::interface::forward_attempts::Attempt;
-use crate::interface::rpc::{ATTEMPT_TAG, Rpc, RpcChannel, RpcError, tagged_fields};
+use crate::interface::rpc::{ATTEMPT_TAG, Attempt, Rpc, RpcChannel, RpcError, tagged_fields};
 use crate::requests::connections::RetainedRequest;
 use crate::requests::forwarding::{CONTROLLER_WAIT_MS, Forwarding, Remainder, Route, is_premature, required_by};
 use crate::requests::{SlotId, with_length};

@@ -52,6 +52,7 @@ use crate::requests::calls::Calls;
 use crate::requests::client_metrics::PushedMetrics;
 use crate::requests::connections::Connections;
 use crate::requests::fetch_session::Sessions;
+use crate::requests::forward_attempts::RepeatedAttempts;
 use crate::requests::forwarding::Forwardings;
 use crate::requests::listener_policies::ListenerPolicies;
 use crate::requests::peers::Peers;
@@ -82,6 +83,7 @@ pub struct Shard {
     pub(crate) fetch_sessions: Sessions,
     pub(crate) client_metrics: PushedMetrics,
     pub(crate) forwardings: Forwardings,
+    pub(crate) repeated_attempts: Arc<RepeatedAttempts>,
     pub(crate) peers: Peers<Shard>,
     pub(crate) replicas: Replicas,
     pub(crate) replication: Replication,
@@ -106,6 +108,7 @@ pub(crate) struct Parts {
     pub node: Arc<Node>,
     pub image: Arc<Image>,
     pub shard_map: Arc<ShardMap>,
+    pub repeated_attempts: Arc<RepeatedAttempts>,
     pub given: Settings,
     pub directories: Arc<Vec<Directory>>,
     pub seed: u64,
@@ -144,6 +147,7 @@ impl Shard {
             authorization,
             calls: Calls::default(),
             forwardings: Forwardings::default(),
+            repeated_attempts: parts.repeated_attempts,
             peers: Peers::default(),
             replication: Replication::default(),
             coordinators: Coordinators::default(),

@@ -163,6 +163,45 @@ impl OldProducer {
         assert_eq!(self.brokers.exchange(1, 3, &request).error_code, ErrorCode::NONE);
     }
 
+    fn commit_request(&self) -> EndTxnRequest {
+        let (producer_id, producer_epoch) = (self.id, self.epoch);
+        message!(EndTxnRequest { transactional_id: "x".into(), producer_id, producer_epoch, committed: true })
+    }
+
+    /// Commits. The first marker is accepted by the leader, but has not reached the partition. Returns its message.
+    fn commit_with_stalled_leader(&mut self) -> broker::Input {
+        self.brokers.stalls = Some(ApiKey::WriteTxnMarkers);
+        self.brokers.requests = Some(Vec::new());
+        self.decide(true);
+        self.brokers.sleep_ms(100);
+        let marker = self.brokers.take_requests::<WriteTxnMarkersRequest>().remove(0);
+        self.brokers.send_and_withhold(2, 2, &marker).1
+    }
+
+    /// Checks that the transaction at this offset is still open, and can be aborted.
+    fn abort_open(&mut self, offset: i64) {
+        assert_eq!(self.outcome().0, offset, "the transaction is still open");
+        self.end(false);
+        assert_eq!(self.outcome(), (offset + 2, vec![offset]));
+    }
+
+    /// Makes the first of these replicas the coordinator.
+    fn move_coordinator(&mut self, replicas: [i32; 2]) {
+        use alter_partition_reassignments_request::{ReassignablePartition, ReassignableTopic};
+        let partitions = vec![ReassignablePartition { replicas: Some(replicas.to_vec()), ..Default::default() }];
+        let topics = vec![ReassignableTopic { name: "__transaction_state".into(), partitions, ..Default::default() }];
+        self.brokers.exchange(1, 0, &message!(AlterPartitionReassignmentsRequest { topics, timeout_ms: 5000 }));
+        self.brokers.sleep_ms(1000);
+        self.brokers.exchange(1, 2, &message!(ElectLeadersRequest { topic_partitions: None, timeout_ms: 5000 }));
+        self.brokers.sleep_ms(1000);
+    }
+
+    /// The transaction's state on a broker that must be its coordinator.
+    fn state(&mut self, node: i32) -> String {
+        let request = message!(DescribeTransactionsRequest { transactional_ids: vec!["x".into()] });
+        self.brokers.exchange(node, 0, &request).transaction_states[0].transaction_state.to_string()
+    }
+
     /// Makes the first of these replicas the partition's leader.
     fn elect(&mut self, replicas: [i32; 2]) {
         use alter_partition_reassignments_request::{ReassignablePartition, ReassignableTopic};
@@ -306,11 +345,6 @@ fn a_producer_with_a_pool_of_connections_commits_on_an_older_one_and_retries_onl
 
 #[test]
 fn a_reloaded_coordinator_ignores_the_response_to_its_earlier_marker() {
-    use alter_partition_reassignments_request::{ReassignablePartition, ReassignableTopic};
-    let state = |brokers: &mut Brokers, node: i32| {
-        let request = message!(DescribeTransactionsRequest { transactional_ids: vec!["x".into()] });
-        brokers.exchange(node, 0, &request).transaction_states[0].transaction_state.to_string()
-    };
     let mut producer = OldProducer::start();
     producer.begin();
     producer.brokers.stalls = Some(ApiKey::WriteTxnMarkers);
@@ -319,19 +353,141 @@ fn a_reloaded_coordinator_ignores_the_response_to_its_earlier_marker() {
     // The coordinator moves away and back before the first marker times out. No later marker arrives.
     producer.brokers.dropped = Some(ApiKey::WriteTxnMarkers);
     for replicas in [[3, 1], [1, 3]] {
-        let brokers = &mut producer.brokers;
-        let partitions = vec![ReassignablePartition { replicas: Some(replicas.to_vec()), ..Default::default() }];
-        let topics = vec![ReassignableTopic { name: "__transaction_state".into(), partitions, ..Default::default() }];
-        brokers.exchange(1, 0, &message!(AlterPartitionReassignmentsRequest { topics, timeout_ms: 5000 }));
-        brokers.sleep_ms(1000);
-        brokers.exchange(1, 2, &message!(ElectLeadersRequest { topic_partitions: None, timeout_ms: 5000 }));
-        brokers.sleep_ms(1000);
-        assert_eq!(state(brokers, replicas[0]), "PrepareCommit", "the coordinator has moved");
+        producer.move_coordinator(replicas);
+        assert_eq!(producer.state(replicas[0]), "PrepareCommit", "the coordinator has moved");
     }
     producer.brokers.resume_stalled();
     assert_eq!(producer.outcome(), (2, Vec::new()), "the first marker is written");
-    assert_eq!(state(&mut producer.brokers, 1), "PrepareCommit", "the newer marker may still arrive");
+    assert_eq!(producer.state(1), "PrepareCommit", "the newer marker may still arrive");
     producer.brokers.dropped = None;
     producer.brokers.sleep_ms(11_000);
-    assert_eq!(state(&mut producer.brokers, 1), "CompleteCommit");
+    assert_eq!(producer.state(1), "CompleteCommit");
+}
+
+#[test]
+fn a_marker_is_refused_if_the_leader_stalls_until_its_retry_has_succeeded() {
+    let mut producer = OldProducer::start();
+    producer.begin();
+    let late = producer.commit_with_stalled_leader();
+    producer.brokers.sleep_ms(11_000);
+    let second = producer.begin();
+    producer.brokers.deliver_withheld(2, late);
+    producer.brokers.sleep_ms(100);
+    producer.abort_open(second);
+}
+
+#[test]
+fn a_marker_is_refused_if_the_leader_stalls_until_it_leads_again() {
+    let mut producer = OldProducer::start();
+    producer.begin();
+    let late = producer.commit_with_stalled_leader();
+    producer.elect([3, 2]);
+    producer.brokers.sleep_ms(11_000);
+    producer.elect([2, 3]);
+    let second = producer.begin();
+    producer.brokers.deliver_withheld(2, late);
+    producer.brokers.sleep_ms(100);
+    producer.abort_open(second);
+}
+
+#[test]
+fn a_late_marker_is_refused_however_many_other_senders_have_retried() {
+    const ATTEMPT_TAG: u32 = 10_006;
+    let mut producer = OldProducer::start();
+    producer.begin();
+    producer.brokers.stalls = Some(ApiKey::WriteTxnMarkers);
+    producer.end(true);
+    let retry_of = |sender: i64| {
+        let topics = vec![message!(write_txn_markers_request::WritableTxnMarkerTopic {
+            name: TOPIC,
+            partition_indexes: vec![0]
+        })];
+        let mut marker =
+            message!(write_txn_markers_request::WritableTxnMarker { producer_id: 1_000_000 + sender, topics });
+        marker.unknown_tagged_fields.push(ATTEMPT_TAG, Bytes::copy_from_slice(&(sender << 16 | 1).to_be_bytes()));
+        marker
+    };
+    let markers = (1..=1_100).map(retry_of).collect();
+    let written = producer.brokers.exchange(2, 1, &message!(WriteTxnMarkersRequest { markers }));
+    assert!(written.markers.iter().all(|marker| marker.topics[0].partitions[0].error_code.is_ok()));
+    let second = producer.begin();
+    producer.brokers.resume_stalled();
+    producer.abort_open(second);
+}
+
+#[test]
+fn a_late_end_request_is_refused_however_many_other_producers_have_begun() {
+    let mut producer = OldProducer::start();
+    let stalled = producer.brokers.connect_to_shard(1, 1);
+    producer.begin();
+    producer.end(true);
+    let second = producer.begin();
+    let brokers = &mut producer.brokers;
+    let connection = brokers.connect_to_shard(1, 0);
+    for round in 0..170 {
+        let ids = Vec::from_iter((0..100).map(|number| Text::from(format!("other-{round}-{number}"))));
+        for id in &ids {
+            let request = message!(InitProducerIdRequest {
+                transactional_id: Some(id.clone()),
+                transaction_timeout_ms: 60_000,
+                producer_id: -1,
+                producer_epoch: -1
+            });
+            brokers.enqueue(connection, 4, &request);
+        }
+        brokers.sleep_ms(20);
+        for id in &ids {
+            let begun = brokers.take::<InitProducerIdRequest>(connection, 4);
+            let topic =
+                message!(add_partitions_to_txn_request::AddPartitionsToTxnTopic { name: TOPIC, partitions: vec![0] });
+            let request = message!(AddPartitionsToTxnRequest {
+                v3_and_below_transactional_id: id.clone(),
+                v3_and_below_producer_id: begun.producer_id,
+                v3_and_below_producer_epoch: begun.producer_epoch,
+                v3_and_below_topics: vec![topic]
+            });
+            brokers.enqueue(connection, 3, &request);
+        }
+        brokers.sleep_ms(20);
+        for _ in &ids {
+            let added = brokers.take::<AddPartitionsToTxnRequest>(connection, 3);
+            assert_eq!(added.results_by_topic_v3_and_below[0].results_by_partition[0].partition_error_code, 0);
+        }
+    }
+    let late = producer.commit_request();
+    producer.brokers.send(stalled, 3, &late);
+    producer.brokers.sleep_ms(1200);
+    assert_eq!(producer.brokers.take::<EndTxnRequest>(stalled, 3).error_code, ErrorCode::CONCURRENT_TRANSACTIONS);
+    producer.abort_open(second);
+}
+
+#[test]
+fn an_end_request_is_refused_if_its_shard_stalls_until_the_next_transaction_has_begun() {
+    let mut producer = OldProducer::start();
+    producer.begin();
+    let request = producer.commit_request();
+    let (connection, late) = producer.brokers.send_and_withhold(1, 3, &request);
+    producer.end(true);
+    let second = producer.begin();
+    producer.brokers.deliver_withheld(1, late);
+    producer.brokers.sleep_ms(1200);
+    assert_eq!(producer.brokers.take::<EndTxnRequest>(connection, 3).error_code, ErrorCode::CONCURRENT_TRANSACTIONS);
+    producer.abort_open(second);
+}
+
+#[test]
+fn a_coordinator_that_returns_still_refuses_a_late_end_request() {
+    let mut producer = OldProducer::start();
+    let stalled = producer.brokers.connect_to_shard(1, 1);
+    producer.begin();
+    producer.end(true);
+    let second = producer.begin();
+    for replicas in [[3, 1], [1, 3]] {
+        producer.move_coordinator(replicas);
+        assert_eq!(producer.state(replicas[0]), "Ongoing", "the coordinator has moved");
+    }
+    let late = producer.commit_request();
+    producer.brokers.send(stalled, 3, &late);
+    producer.brokers.sleep_ms(1200);
+    producer.abort_open(second);
 }

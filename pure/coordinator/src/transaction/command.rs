@@ -1,6 +1,6 @@
 //! The transaction coordinator's commands and replies, independent of API versions.
 
-use super::State;
+use super::{ConnectionId, State};
 use crate::machine::{Producer, as_coordinator_error};
 use std::collections::BTreeSet;
 use types::{ErrorCode, PartitionIndex, ProducerEpoch, ProducerId, Text, Timestamp};
@@ -34,6 +34,8 @@ pub enum Reply {
     End(Result<Producer, ErrorCode>),
     /// A new producer id is needed: the broker must repeat the command with one.
     WantsProducerId,
+    /// An EndTxn was not applied, because its producer has since added partitions on a newer connection.
+    ReplacedConnection,
     Describe(Result<Described, ErrorCode>),
     List(Vec<Listed>),
     Find(Result<Vec<Text>, ErrorCode>),
@@ -61,6 +63,8 @@ pub struct AddPartitions {
     pub bumps_epoch: bool,
     /// The request may wait briefly for the previous transaction to complete.
     pub is_patient: bool,
+    /// The producer's connection. `None` if a partition's leader sends the request for it.
+    pub connection: Option<ConnectionId>,
 }
 
 #[derive(Clone, Debug)]
@@ -71,6 +75,9 @@ pub struct End {
     /// The producer's epoch is bumped with each transaction (KIP-890).
     pub bumps_epoch: bool,
     pub fresh: Option<ProducerId>,
+    pub connection: ConnectionId,
+    /// An earlier EndTxn on this connection was refused after `Reply::ReplacedConnection`.
+    pub follows_refusal: bool,
 }
 
 /// Expires transactional ids early.
@@ -150,7 +157,7 @@ impl Reply {
             Reply::Describe(_) => Reply::Describe(Err(error)),
             Reply::Find(_) => Reply::Find(Err(error)),
             Reply::Delete(_) => Reply::Delete(Err(error)),
-            read @ (Reply::WantsProducerId | Reply::List(_)) => read,
+            read @ (Reply::WantsProducerId | Reply::ReplacedConnection | Reply::List(_)) => read,
         }
     }
 }

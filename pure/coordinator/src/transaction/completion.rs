@@ -28,9 +28,9 @@ impl Coordinator {
             });
         }
         while out.records.is_empty()
-            && let Some(waiting) = self.transactions.get_mut(id).and_then(|known| known.waiting.pop_front())
+            && let Some(known) = self.transactions.get_mut(id).filter(|known| !known.waiting.is_empty())
         {
-            let Waiting { token, command, until } = waiting;
+            let Waiting { token, command, until } = known.waiting.remove(0);
             self.timers.remove(&(until, Timer::WaitExpired(id.clone(), token)));
             self.decide_on(now, token, command, out);
         }

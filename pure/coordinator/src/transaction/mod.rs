@@ -27,6 +27,7 @@ mod admin;
 pub mod command;
 mod completion;
 mod config;
+mod connections;
 mod expiry;
 mod records;
 mod requests;
@@ -38,12 +39,13 @@ pub use crate::machine::{Corrupt, Note, Producer, Record, Token};
 pub use admin::Counts;
 pub use command::{Command, NamedPartition, Reply};
 pub use config::Config;
+pub use connections::{ConnectionId, SavedConnections};
 pub use state::State;
 
 use crate::holdings::{Growth, Holdings};
 use crate::machine::{self, Machine};
 use state::Metadata;
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet};
 use types::{ErrorCode, Instant, LeaderEpoch, Now, ProducerId, Text, Timestamp};
 
 /// The delay before a failed append is retried.
@@ -91,7 +93,10 @@ struct Transaction {
     next: Option<Metadata>,
     /// The number of records that are not committed yet.
     uncommitted: usize,
-    waiting: VecDeque<Waiting>,
+    /// The requests that wait for a change to commit, oldest first.
+    waiting: Vec<Waiting>,
+    /// The newest connection on which the current producer epoch has added partitions; see `connections`.
+    newest_connection: ConnectionId,
     /// The producer's client id and address, for diagnostics.
     client: Text,
     /// The start time of the open transaction, and when a scan first saw it.
@@ -100,8 +105,23 @@ struct Transaction {
 
 impl Transaction {
     fn new(metadata: Metadata) -> Transaction {
-        let (waiting, client) = (VecDeque::new(), Text::default());
-        Transaction { metadata, next: None, uncommitted: 0, waiting, client, seen_open: None }
+        Transaction {
+            metadata,
+            next: None,
+            uncommitted: 0,
+            waiting: Vec::new(),
+            newest_connection: ConnectionId::default(),
+            client: Text::default(),
+            seen_open: None,
+        }
+    }
+
+    /// Applies a state change whose record was appended.
+    fn apply(&mut self, next: Metadata) {
+        if next.producer != self.metadata.producer {
+            self.newest_connection = ConnectionId::default();
+        }
+        self.metadata = next;
     }
 }
 
@@ -135,6 +155,8 @@ pub struct Coordinator {
     holdings: Holdings,
     timers: BTreeSet<(Instant, Timer)>,
     epoch: LeaderEpoch,
+    /// Empty once the log has been replayed.
+    saved_connections: SavedConnections,
 }
 
 impl Coordinator {
@@ -205,7 +227,7 @@ impl Machine for Coordinator {
         let Some(id) = records::read_key(key)? else { return Ok(()) };
         if let Some(value) = value {
             match self.transactions.get_mut(&id).and_then(|known| Some((known.next.take()?, known))) {
-                Some((next, known)) => known.metadata = next,
+                Some((next, known)) => known.apply(next),
                 None => {
                     self.transactions.insert(id.clone(), Transaction::new(records::read_value(&id, value)?));
                 }
@@ -231,6 +253,7 @@ impl Machine for Coordinator {
 
     fn loaded(&mut self, now: Now, epoch: LeaderEpoch) -> Decision {
         self.epoch = epoch;
+        self.apply_saved_connections();
         self.timers.insert((now.at.plus_ms(self.config.abort_interval_ms), Timer::TimedOut));
         self.timers.insert((now.at.plus_ms(self.config.expiration_interval_ms), Timer::Expired));
         let mut out = Decision::default();

@@ -61,15 +61,14 @@ impl Coordinator {
             return out.now_replies.push((token, command.refuse(ErrorCode::CONCURRENT_TRANSACTIONS)));
         }
         let until = now.at.plus_ms(WAIT_MS);
-        known.waiting.push_back(Waiting { token, command, until });
+        known.waiting.push(Waiting { token, command, until });
         self.timers.insert((until, Timer::WaitExpired(id.clone(), token)));
     }
 
     pub(super) fn give_up_waiting(&mut self, id: &Text, token: Token, out: &mut Decision) {
         let Some(known) = self.transactions.get_mut(id) else { return };
-        if let Some(at) = known.waiting.iter().position(|waiting| waiting.token == token)
-            && let Some(waiting) = known.waiting.remove(at)
-        {
+        if let Some(at) = known.waiting.iter().position(|waiting| waiting.token == token) {
+            let waiting = known.waiting.remove(at);
             out.now_replies.push((token, waiting.command.refuse(ErrorCode::CONCURRENT_TRANSACTIONS)));
         }
     }
@@ -144,6 +143,9 @@ impl Coordinator {
         } else {
             self.confirm_leadership(out, &add.id);
         }
+        if let (Some(known), Some(connection)) = (self.transactions.get_mut(&add.id), add.connection) {
+            known.note_connection(connection);
+        }
         out.replies.push((token, Reply::AddPartitions(ErrorCode::NONE)));
     }
 
@@ -158,6 +160,9 @@ impl Coordinator {
 
     /// Handles EndTxn. A retry after a lost response gets the same response.
     fn end(&mut self, now: Now, token: Token, end: &End, out: &mut Decision) {
+        if self.transactions.get_mut(&end.id).is_some_and(|known| !known.admit_end(end)) {
+            return out.now_replies.push((token, Reply::ReplacedConnection));
+        }
         let respond = |result| (token, Reply::End(result));
         match self.may_end(end) {
             Ok(()) => {}

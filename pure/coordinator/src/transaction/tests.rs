@@ -1,12 +1,13 @@
 //! Scripted transactional producers. Each input line is an action, and each output line a response.
 //!
 //! Producer actions are `CLIENT init ID`, `add`, `verify`, `commit` and `abort`. The suffix `new` bumps the epoch with
-//! each transaction (KIP-890), and `patient` lets the request wait. `marked` completes all markers, `wait MS` advances
+//! each transaction (KIP-890), and `patient` lets the request wait. `connection=N` names its connection.
+//! `marked` completes all markers, `wait MS` advances
 //! time, `rewind MS` sets the wall clock back, and `restart` reloads the log. `full` and `free` make appends fail and succeed; `slow` and `quick` delay and
 //! release commits. `version N` sets `transaction.version`, and `epoch CLIENT N` skips to a producer epoch.
 
 use super::command::{AddPartitions, Command, End, Init, List, Reply};
-use super::{Config, Coordinator, Decision, MarkerRequest, NamedPartition, Next, Producer, State, Token};
+use super::{Config, ConnectionId, Coordinator, Decision, MarkerRequest, NamedPartition, Next, Producer, State, Token};
 use crate::machine::{Machine, Record};
 use expect_test::{Expect, expect};
 use std::collections::{BTreeMap, VecDeque};
@@ -185,19 +186,27 @@ impl World {
         } else {
             let Client { id, producer } = &self.clients[client];
             let (id, producer) = (id.clone(), *producer);
+            let connection = ConnectionId(option("connection").map_or(0, |id| id.parse().expect("a number")));
             let add = || AddPartitions {
                 id: id.clone(),
                 producer,
                 partitions: places(rest),
                 bumps_epoch: has("new"),
                 is_patient: has("patient"),
+                connection: Some(connection),
             };
             match verb {
                 "add" => Command::AddPartitions(add()),
                 "verify" => Command::Verify(add()),
-                "commit" | "abort" => {
-                    Command::End(End { id, producer, commit: verb == "commit", bumps_epoch: has("new"), fresh: None })
-                }
+                "commit" | "abort" => Command::End(End {
+                    id,
+                    producer,
+                    commit: verb == "commit",
+                    bumps_epoch: has("new"),
+                    fresh: None,
+                    connection,
+                    follows_refusal: false,
+                }),
                 _ => panic!("unknown verb {verb}"),
             }
         };
@@ -270,6 +279,7 @@ impl World {
                 }
                 Reply::Init(Err(error)) | Reply::End(Err(error)) | Reply::Verify(Err(error)) => result(error),
                 Reply::AddPartitions(error) => result(error),
+                Reply::ReplacedConnection => "replaced connection".to_owned(),
                 Reply::Verify(Ok(parts)) => {
                     let part = |((topic, index), code): (NamedPartition, ErrorCode)| {
                         format!("{topic}-{index} {}", result(code))
@@ -368,6 +378,28 @@ fn requests_wait_while_markers_are_written() {
             a: CONCURRENT_TRANSACTIONS
             a: done
               markers of 1000/1, coordinator 7: abort t-1
+        "#]],
+    );
+}
+
+#[test]
+fn a_late_commit_that_waits_behind_the_next_transaction_is_refused() {
+    check(
+        "a init x
+         a add t-0 connection=1
+         a commit connection=2
+         a add t-1 patient connection=2
+         a commit connection=1
+         marked
+         describe x",
+        expect![[r#"
+            a: 1000/0
+            a: done
+            a: 1000/0
+              markers of 1000/0, coordinator 7: commit t-0
+            a: done
+            a: replaced connection
+              x: Ongoing 1000/0 t-1
         "#]],
     );
 }

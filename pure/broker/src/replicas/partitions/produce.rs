@@ -142,8 +142,14 @@ impl Replicas {
         by: Instant,
         to: ReplyTo,
     ) -> Poll<Outcome> {
-        let Marker { producer, commit, coordinator_epoch, bumped_epoch, decided_at } = marker;
+        let Marker { producer, commit, coordinator_epoch, bumped_epoch, decided_at, leader_epoch, .. } = marker;
+        if !self.marker_attempts.admit(&self.table, partition, &marker) {
+            return Ready(Outcome::Overtaken);
+        }
         let Some(replica) = self.table.leader(partition) else { return super::not_leader() };
+        if leader_epoch.is_some_and(|epoch| epoch < replica.leader_epoch()) {
+            return super::not_leader();
+        }
         if let Some(skipped) = super::mirror::skip_marker(context, (partition, replica), producer.id) {
             return Ready(skipped);
         }

@@ -66,6 +66,24 @@ impl Brokers {
             .slice(4..)
     }
 
+    /// Lets shard 1 of a broker accept a request, and withholds its message to shard 0, as if its thread had stalled before
+    /// sending that. Returns the request's connection and the message for `deliver_withheld`.
+    pub fn send_and_withhold(&mut self, node: i32, version: i16, request: &impl Call) -> (ConnId, Input) {
+        let connection = self.connect_to_shard(node, 1);
+        self.block_shard(node, 0);
+        self.send(connection, version, request);
+        self.sleep_ms(1);
+        let mut messages = self.driver(index(node)).take_blocked_messages();
+        self.unblock_shard();
+        assert_eq!(messages.len(), 1, "the request needs shard 0");
+        (connection, messages.remove(0))
+    }
+
+    pub fn deliver_withheld(&mut self, node: i32, message: Input) {
+        self.driver(index(node)).push(0, message);
+        self.settle();
+    }
+
     /// Sends a request and settles, without waiting for the response.
     pub fn send(&mut self, connection: ConnId, version: i16, request: &impl Call) {
         self.enqueue(connection, version, request);

@@ -1,33 +1,14 @@
-//! Recognizes a forwarded request or a transaction marker that arrives after a later attempt.
+//! Recognizes a forwarded request that arrives after a later attempt.
 //!
 //! A broker forwards a request again if its connection to the controller closes, but the first attempt may still be on its way.
-//! For example, a client removes a quota, gets the response of the second attempt, and sets the quota anew. The first attempt then
+//! For example, a client removes a quota, gets the response of the second attempt, and sets the quota again. The first attempt then
 //! arrives and would remove it again. So each Envelope names its attempt, and the controller's node remembers the repeated ones.
-//!
-//! All markers from one shard count as one request (`coordinators::txn_markers`), so they take one entry.
 
-use super::rpc::{ATTEMPT_TAG, tagged};
+use crate::interface::rpc::Attempt;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering::SeqCst};
-use types::{NodeId, Timestamp, codec::TaggedFields};
+use types::codec::TaggedFields;
 
 const REMEMBERED_MAX: usize = 1024;
-const COUNT_BITS: u32 = 16;
-
-/// The id of a request, and in the low bits how often it was sent before. If two share an id by chance, one needs more attempts.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct Attempt(pub u64);
-
-impl Attempt {
-    /// `source` is a connection or shard of the node. The wall clock distinguishes the node's restarts.
-    pub fn first(node: NodeId, source: u64, now: Timestamp) -> Attempt {
-        let time = now.0.cast_unsigned().rotate_left(10);
-        Attempt((source.rotate_left(30) ^ time ^ u64::from(node.0.cast_unsigned())) << COUNT_BITS)
-    }
-
-    pub fn next(self) -> Attempt {
-        Attempt(self.0 + 1)
-    }
-}
 
 /// Shared by the shards, because each attempt has its own connection.
 #[derive(Debug)]
@@ -43,20 +24,22 @@ impl RepeatedAttempts {
 
     /// False if the fields name an attempt, and a later one has arrived.
     pub fn admit(&self, fields: &TaggedFields) -> bool {
-        let Some(attempt) = tagged(fields, ATTEMPT_TAG).map(u64::from_be_bytes) else { return true };
+        let Some(attempt) = Attempt::from_fields(fields) else { return true };
         let used = self.latest.iter().take(self.count.load(SeqCst));
-        let own = used.filter(|it| it.load(SeqCst) >> COUNT_BITS == attempt >> COUNT_BITS);
-        let latest = own.map(|it| it.fetch_max(attempt, SeqCst)).max();
-        if latest.is_none() && attempt.trailing_zeros() < COUNT_BITS {
-            self.latest[self.count.fetch_add(1, SeqCst) % REMEMBERED_MAX].store(attempt, SeqCst);
+        let own = used.filter(|it| Attempt(it.load(SeqCst)).request_id() == attempt.request_id());
+        let latest = own.map(|it| it.fetch_max(attempt.0, SeqCst)).max();
+        if latest.is_none() && attempt.is_retry() {
+            self.latest[self.count.fetch_add(1, SeqCst) % REMEMBERED_MAX].store(attempt.0, SeqCst);
         }
-        latest <= Some(attempt)
+        latest <= Some(attempt.0)
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::interface::rpc::ATTEMPT_TAG;
+    use types::{NodeId, Timestamp};
 
     fn admit(attempts: &RepeatedAttempts, attempt: u64) -> bool {
         let mut fields = TaggedFields::default();
