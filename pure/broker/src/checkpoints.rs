@@ -9,9 +9,9 @@
 //! Each file is fsynced, and one that has not changed is skipped. A clean shutdown fsyncs every log, then writes the
 //! final checkpoints, and only then the marker that vouches for both.
 
+use crate::context::delayed::Wait;
 use crate::context::{Context, Deadline};
 use crate::interface::Level;
-use crate::interface::delayed::Wait;
 use crate::interface::job::{Job, JobFor};
 use crate::interface::operation::{Outcome, ReplyTo};
 use crate::log_dir::{

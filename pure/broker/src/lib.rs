@@ -20,6 +20,7 @@ pub mod founding;
 mod health;
 pub mod in_memory;
 mod interface;
+mod jobs;
 mod log_dir;
 mod membership;
 mod metadata_repair;
@@ -31,6 +32,7 @@ mod replication;
 mod requests;
 pub mod restore;
 mod shard;
+mod shard_map;
 mod share;
 pub mod takeover;
 

@@ -8,6 +8,7 @@
 
 mod admission;
 mod clocks;
+mod job;
 mod uploads;
 
 use crate::context::{Context, Deadline};

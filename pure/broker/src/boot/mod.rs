@@ -15,19 +15,19 @@ pub use listeners::{between_brokers, controller_listener};
 use crate::api::api;
 use crate::boot::directories::{Opened, Plan};
 use crate::boot::listeners::{advertised, controller_endpoint, inter_broker, peer_endpoint};
-use crate::interface::cleaner_queue::CleanerQueue;
 use crate::interface::loggers::Loggers;
 use crate::interface::node::{Listener, Node};
 use crate::interface::security::Security;
-use crate::interface::shard_map::ShardMap;
 use crate::interface::{ActiveController, Level};
 use crate::log_dir::{Directory, LastRun, METADATA_DIR, Missing, has_metadata_log};
 use crate::membership::broker_lifecycle::Lifecycle;
 use crate::membership::controller::ControllerHost;
 use crate::membership::metadata_store::{MetadataStore, StoreResources, local_copy};
 use crate::membership::{Membership, relocation};
+use crate::replicas::CleanerQueue;
 use crate::requests::forward_attempts::RepeatedAttempts;
 use crate::shard::{Parts, Shard};
+use crate::shard_map::ShardMap;
 use crate::takeover;
 use log::{Disk, DynDisk};
 use metadata::config::{METADATA_HOME, Settings};
@@ -138,12 +138,10 @@ pub fn boot(start: Start, storage: Option<Arc<remote::Storage>>, memory: Arc<Bud
     let disk = directories[METADATA_DIR].disk.clone().expect("the metadata directory is online");
     let shards = start.shards.max(1).saturating_add(start.has_control_shard.into());
     let node = Node {
-        cleaner_queue: Arc::new(CleanerQueue::new(Arc::clone(&memory), shards)),
         memory,
         opened_shards: Arc::default(),
         follower_session_bytes: Arc::default(),
         has_lagging_shard: Arc::default(),
-        cleaner_schedule: Default::default(),
         id: owner.node_id,
         cluster_id: owner.cluster_id.clone(),
         directory_id: directories[METADATA_DIR].id,
@@ -213,6 +211,7 @@ pub fn boot(start: Start, storage: Option<Arc<remote::Storage>>, memory: Arc<Bud
     let active_controller =
         alone.then(|| ActiveController { holder: node.id, epoch: controller_host.store.epoch().0, address: None });
     let shard_map = Arc::new(ShardMap::new(node.id, node.data_shard_count(), &image));
+    let cleaner_queue = Arc::new(CleanerQueue::new(Arc::clone(&node.memory), node.shards));
     let repeated_attempts = Arc::new(RepeatedAttempts::new());
     let node = Arc::new(node);
     let mut front = Some((Box::new(controller_host), lifecycle.map(Box::new)));
@@ -224,6 +223,7 @@ pub fn boot(start: Start, storage: Option<Arc<remote::Storage>>, memory: Arc<Bud
             node: node.clone(),
             image: image.clone(),
             shard_map: shard_map.clone(),
+            cleaner_queue: cleaner_queue.clone(),
             repeated_attempts: repeated_attempts.clone(),
             membership: Membership::new(active_controller.clone(), alone, front.take()),
             given: settings.clone(),

@@ -3,21 +3,22 @@
 //!
 //! Makes no decisions, and must not depend on the modules that receive it.
 
+pub(crate) mod delayed;
 mod pauses;
 
 pub(crate) use pauses::Pauses;
 
+use crate::context::delayed::{Wait, Waiting, Waits};
 use crate::interface::clock::{Clock, ClusterTime, Reading};
 use crate::interface::condition::Staleness;
-use crate::interface::delayed::{Wait, Waiting, Waits};
 use crate::interface::job::{Job, JobFor};
 use crate::interface::metrics::Counters;
 use crate::interface::node::{EffectiveSettings, Node};
 use crate::interface::operation::{CallId, Outcome, ReplyTo};
 use crate::interface::rpc::Address;
-use crate::interface::shard_map::ShardMap;
 use crate::interface::{Level, LinkId, LogFields, Message, Outbox, Output, TICK_MS, TICK_US, Ticket};
 use crate::interface::{share, share_state};
+use crate::shard_map::ShardMap;
 use metadata::config::{GroupConfig, Settings};
 use metadata::{GroupProtocol, Image, Refused};
 use sasl::{Digest, Nonces};

@@ -1,22 +1,19 @@
-//! Jobs: slow or blocking disk work that a shard hands to another thread, and their results.
+//! Jobs: slow or blocking disk work that a shard hands to another thread, and their results. `jobs` runs them.
 
 use crate::interface::backup::{BackedUp, BackupJob};
-use crate::interface::log_swap::{Swap, Swapping};
 use crate::interface::operation::ReplyTo;
 use crate::interface::repair::{RepairDone, RepairJob};
 use crate::interface::schemas;
-use crate::interface::snapshot_load::{LoadedSnapshot, SnapshotLoad};
 use crate::log_dir::Checkpoint;
 use bytes::Bytes;
 use log::{
-    CleanProgress, Compaction, Disk, DiskError, DiskFile, DynDisk, DynFile, Evidence, FileRange, Log, Recovery, Report,
-    Synced,
+    CleanProgress, Compaction, DiskError, DynDisk, DynFile, Evidence, FileRange, Log, Recovery, Report, SyncJob, Synced,
 };
-use metadata::Image;
 use metadata::balancer::{Plan, Situation};
+use metadata::{Delta, Image};
 use quorum::{SnapshotWriter, WrittenSnapshot};
-use types::TopicPartition;
 use types::memory::Pool;
+use types::{Offset, TopicPartition};
 
 /// The buffers of a job that reads through a segment: a window, and a batch or an aligned copy of the window.
 pub(crate) const SCAN_BYTES: usize = 2 << 20;
@@ -71,21 +68,50 @@ pub struct Recover {
     pub(crate) serves_damaged: bool,
 }
 
-impl Recover {
-    fn run(self) -> Result<(Log, Report), log::Error> {
-        match self.serves_damaged {
-            true => self.recovery.run_despite_damage(self.evidence, &self.segments),
-            false => self.recovery.run(self.evidence, &self.segments, self.leader_epoch),
-        }
-    }
-}
-
 impl std::ops::Deref for Recover {
     type Target = Recovery;
 
     fn deref(&self) -> &Recovery {
         &self.recovery
     }
+}
+
+/// Syncs the future log and renames both directories.
+pub struct Swap {
+    pub(crate) sync: SyncJob,
+    pub(crate) from: DynDisk,
+    pub(crate) to: DynDisk,
+    pub(crate) future: String,
+    pub(crate) dir_name: String,
+    /// The name of the current directory while it awaits deletion.
+    pub(crate) deleted_name: String,
+}
+
+/// The move that a swap belongs to.
+#[derive(Clone, Debug)]
+pub(crate) struct Swapping {
+    pub partition: TopicPartition,
+    pub id: u64,
+    pub from: usize,
+    pub to: usize,
+    pub dir_name: String,
+    pub future: String,
+    pub deleted_name: String,
+}
+
+/// The records of a metadata snapshot, from which a job builds the image.
+pub struct SnapshotLoad {
+    pub(crate) end_offset: Offset,
+    pub(crate) records: Vec<Bytes>,
+    /// The image that the snapshot replaces.
+    pub(crate) previous: Image,
+}
+
+pub struct LoadedSnapshot {
+    pub(crate) end_offset: Offset,
+    pub(crate) image: Image,
+    /// A running broker has most of the state, so only the difference is published.
+    pub(crate) delta: Delta,
 }
 
 /// Jobs of different classes must not wait for each other.
@@ -294,50 +320,4 @@ impl Job {
         };
         Some(JobTarget::Disk(disk))
     }
-
-    /// Does the work, which may block on the disk or the network.
-    #[must_use]
-    pub fn run(self) -> JobDone {
-        let done = self.execute();
-        // A shard has several job threads, and the memory budget does not cover buffers that they keep between jobs.
-        record::release_buffers();
-        done
-    }
-
-    fn execute(self) -> JobDone {
-        match self {
-            Job::Recover(job) => JobDone::Recovered(job.run().map(Box::new)),
-            Job::Log(job) => JobDone::Log(job.run()),
-            Job::Compact(step) => JobDone::Compacted(step.compaction.step(step.bytes_max)),
-            Job::Warm(ranges) => {
-                let warm = |range: &FileRange| range.file.warm(range.position, u64::from(range.length));
-                JobDone::Warmed(ranges.iter().try_for_each(warm))
-            }
-            Job::Read(ranges) => JobDone::Read(read_ranges(&ranges)),
-            Job::RemoveFolder { disk, path } => JobDone::Removed(disk.remove_folder(&path)),
-            Job::Swap(swap) => JobDone::Swapped(swap.run()),
-            Job::Checkpoint(checkpoint) => JobDone::Checkpointed(checkpoint.run()),
-            Job::Remote(job) => JobDone::Remote(Box::new(job.run())),
-            Job::Backup(backup) => JobDone::BackedUp(backup.run()),
-            Job::Repair(job) => JobDone::Repair(Box::new(job.run())),
-            Job::Plan(situation) => JobDone::Planned(Box::new(situation.plan())),
-            Job::RefreshSchemas(refresh) => JobDone::SchemasRefreshed(refresh()),
-            Job::LoadSnapshot(load) => JobDone::SnapshotLoaded(load.run().map(Box::new)),
-            Job::Snapshot(snapshot) => {
-                let (writer, image) = *snapshot;
-                JobDone::Snapshot(writer.write(image.encoded_snapshot()))
-            }
-        }
-    }
-}
-
-pub(crate) fn read_ranges(ranges: &[FileRange]) -> Result<Bytes, DiskError> {
-    let mut bytes = Vec::new();
-    for range in ranges {
-        let start = bytes.len();
-        bytes.resize(start + range.length as usize, 0);
-        let read = range.file.read_at(range.position, &mut bytes[start..])?;
-        bytes.truncate(start + read);
-    }
-    Ok(Bytes::from(bytes))
 }

@@ -6,15 +6,12 @@
 pub(crate) mod audit;
 pub(crate) mod backup;
 pub(crate) mod balancer;
-pub(crate) mod cleaner_queue;
 pub(crate) mod clock;
 pub(crate) mod condition;
-pub(crate) mod delayed;
 pub(crate) mod diagnostics;
 pub(crate) mod fetchers;
 pub(crate) mod inbox;
 pub(crate) mod job;
-pub(crate) mod log_swap;
 pub(crate) mod loggers;
 pub(crate) mod metrics;
 pub(crate) mod node;
@@ -24,10 +21,8 @@ pub(crate) mod repair;
 pub(crate) mod rpc;
 pub mod schemas;
 pub(crate) mod security;
-pub(crate) mod shard_map;
 pub(crate) mod share;
 pub(crate) mod share_state;
-pub(crate) mod snapshot_load;
 pub(crate) mod strays;
 pub(crate) mod usage;
 
@@ -38,6 +33,7 @@ use crate::interface::operation::{CallId, Outcome, PartitionChange, ShardOp};
 use crate::interface::rpc::Address;
 use crate::interface::security::{ConnectionSecurity, PeerListener};
 use crate::log_dir::CheckpointRow;
+use crate::shard_map::ShardMap;
 use bytes::Bytes;
 use core::net::SocketAddr;
 use log::{DiskFile, DynFile};
@@ -380,7 +376,7 @@ pub enum Message {
     Image {
         image: Arc<Image>,
         delta: Arc<Delta>,
-        shard_map: Arc<shard_map::ShardMap>,
+        shard_map: Arc<ShardMap>,
         /// The image's sequence number, which the receiver acknowledges with `ImageSeen`.
         number: u64,
     },

@@ -9,7 +9,7 @@ use sasl::{Credential, Digest};
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU16, AtomicU64, AtomicUsize};
+use std::sync::atomic::{AtomicBool, AtomicU16, AtomicUsize};
 use types::{NodeId, SecurityProtocol, ShardId, Text, Uuid};
 
 /// Where the server listens for clients.
@@ -71,18 +71,9 @@ pub struct Node {
     pub(crate) follower_session_bytes: Arc<AtomicUsize>,
     /// A data shard has recently missed a ping.
     pub(crate) has_lagging_shard: Arc<AtomicBool>,
-    pub(crate) cleaner_schedule: Arc<CleanerSchedule>,
-    pub(crate) cleaner_queue: Arc<super::cleaner_queue::CleanerQueue>,
     pub security: Security,
     /// The SCRAM credentials accepted from other nodes, even before the metadata is loaded.
     pub node_credentials: Vec<(Digest, String, Credential)>,
-}
-
-/// Up to which time the shards have used up a rate of compaction.
-#[derive(Debug, Default)]
-pub(crate) struct CleanerSchedule {
-    pub bytes_per_second: AtomicU64,
-    pub booked_until_us: AtomicU64,
 }
 
 impl Node {
@@ -101,7 +92,7 @@ impl Node {
         self.shards - self.first_data_shard().0
     }
 
-    /// It also does the periodic I/O of whole log directories, which must not block the control plane.
+    /// The first shard that hosts partitions. It also does the periodic I/O of whole log directories, which must not block the control plane.
     pub(crate) fn first_data_shard(&self) -> ShardId {
         ShardId(self.has_control_shard.into())
     }

@@ -32,17 +32,6 @@ pub enum RepairDone {
 }
 
 impl RepairJob {
-    pub(crate) fn run(self) -> RepairDone {
-        match self {
-            RepairJob::Scrub(job) => RepairDone::Scrubbed(job.run()),
-            RepairJob::ScrubMetadata(job) => RepairDone::MetadataScrubbed(job.run()),
-            RepairJob::Step(job, epoch) => RepairDone::Stepped(job.run(Some(epoch))),
-            RepairJob::Salvage(job) => RepairDone::Salvaged(job.run()),
-            RepairJob::Download(job) => RepairDone::Downloaded(job.run()),
-            RepairJob::ReadEnd(job) => RepairDone::EndRead(job.run()),
-        }
-    }
-
     pub(crate) fn disk(&self) -> Option<&DynDisk> {
         match self {
             RepairJob::Scrub(job) => Some(&job.disk),

@@ -6,8 +6,7 @@
 //! meanwhile: it could remove the tombstone or abort marker of a record that is already copied.
 
 use crate::context::{Context, Deadline};
-use crate::interface::job::{Job, JobFor};
-use crate::interface::log_swap::{Swap, Swapping};
+use crate::interface::job::{Job, JobFor, Swap, Swapping};
 use crate::interface::operation::Outcome;
 use crate::interface::repair::RepairJob;
 use crate::interface::{Level, Message};

@@ -6,6 +6,7 @@
 
 mod activity;
 mod backpressure;
+mod cleaner_queue;
 mod deletion;
 mod directories;
 mod directory_assignments;
@@ -16,6 +17,7 @@ mod health;
 mod held_memory;
 mod lifecycle;
 pub(crate) mod log_config;
+mod log_swap;
 mod marker_attempts;
 mod metadata_updates;
 mod metrics;
@@ -37,6 +39,8 @@ mod table;
 mod throttle;
 mod txn_verification;
 
+pub(crate) use cleaner_queue::CleanerQueue;
+pub(crate) use partitions::read_ranges;
 pub(crate) use stalls::StallSamples;
 
 use crate::context::Context;
@@ -119,7 +123,12 @@ pub(crate) enum Event {
 }
 
 impl Replicas {
-    pub fn new(context: &Context, directories: Arc<Vec<Directory>>, storage: Option<Arc<remote::Storage>>) -> Replicas {
+    pub fn new(
+        context: &Context,
+        directories: Arc<Vec<Directory>>,
+        storage: Option<Arc<remote::Storage>>,
+        cleaner_queue: Arc<CleanerQueue>,
+    ) -> Replicas {
         Replicas {
             table: Table::default(),
             phase: Phase::AwaitingImage,
@@ -131,7 +140,7 @@ impl Replicas {
             strays: Strays::default(),
             configs: Configs::new(storage.is_some()),
             unapplied: Unapplied::default(),
-            work: Work::default(),
+            work: Work::new(cleaner_queue),
             verifications: TxnVerifications::default(),
             marker_attempts: MarkerAttempts::default(),
             subscriptions: Subscriptions::default(),

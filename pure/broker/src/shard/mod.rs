@@ -41,11 +41,10 @@ use crate::interface::clock::ClusterTime;
 use crate::interface::metrics::MetricsSnapshot;
 use crate::interface::node::Node;
 use crate::interface::operation::{ControllerOp, Outcome, ReplyTo, ShardOp};
-use crate::interface::shard_map::ShardMap;
 use crate::interface::{Input, Message, Outbox, Output};
 use crate::log_dir::Directory;
 use crate::membership::Membership;
-use crate::replicas::Replicas;
+use crate::replicas::{CleanerQueue, Replicas};
 use crate::replication::Replication;
 use crate::requests::authorizer::AuthorizationCache;
 use crate::requests::calls::Calls;
@@ -59,6 +58,7 @@ use crate::requests::peers::Peers;
 use crate::requests::quotas::Quotas;
 use crate::requests::sasl_authentication::SaslSessions;
 use crate::shard::requests::Api;
+use crate::shard_map::ShardMap;
 use crate::share::Shares;
 use metadata::Image;
 use metadata::acl::Authorizer;
@@ -108,6 +108,7 @@ pub(crate) struct Parts {
     pub node: Arc<Node>,
     pub image: Arc<Image>,
     pub shard_map: Arc<ShardMap>,
+    pub cleaner_queue: Arc<CleanerQueue>,
     pub repeated_attempts: Arc<RepeatedAttempts>,
     pub given: Settings,
     pub directories: Arc<Vec<Directory>>,
@@ -137,7 +138,7 @@ impl Shard {
             client_metrics: PushedMetrics::new(&context),
             checkpoints: Checkpoints::new(me, &parts.directories),
             shares: Shares::new(&context),
-            replicas: Replicas::new(&context, parts.directories, parts.storage.clone()),
+            replicas: Replicas::new(&context, parts.directories, parts.storage.clone(), parts.cleaner_queue),
             backups: Backups::new(parts.storage),
             balancing: Default::default(),
             context,

@@ -6,7 +6,7 @@
 use super::hosted::Hosted;
 use super::{HostedId, Shares};
 use crate::context::Context;
-use crate::interface::delayed::Wait;
+use crate::context::delayed::Wait;
 use crate::interface::operation::{Outcome, ReplyTo};
 use crate::interface::share::{Member, SessionId, Wakeup};
 use crate::replicas::Replicas;

@@ -7,9 +7,9 @@ mod batches;
 mod loading;
 mod memory;
 
+use crate::context::delayed::Wait;
 use crate::context::{Context, Deadline};
 use crate::interface::Level;
-use crate::interface::delayed::Wait;
 use crate::interface::operation::{Outcome, ReplyTo};
 use crate::replicas::Replicas;
 use batches::append_batch;

@@ -3,10 +3,10 @@
 
 use crate::context::Context;
 use crate::interface::operation::{Outcome, ReplyTo};
-use crate::interface::shard_map::{Choice, ShardMap};
 use crate::interface::{Message, Output};
 use crate::membership::controller::ControllerHost;
 use crate::membership::{Event, Membership, zookeeper_mirror};
+use crate::shard_map::{Choice, ShardMap};
 use metadata::controller::Reply;
 use metadata::{Delta, Image, upgrade};
 use std::sync::Arc;

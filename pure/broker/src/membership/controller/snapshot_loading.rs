@@ -4,16 +4,18 @@
 //! that need the new image wait for it: the later records, and the node's activation as controller.
 
 use crate::context::Context;
-use crate::interface::job::{Job, JobFor};
-use crate::interface::snapshot_load::{LoadedSnapshot, SnapshotLoad};
+use crate::interface::job::{Job, JobFor, LoadedSnapshot, SnapshotLoad};
 use crate::membership::Membership;
 use crate::membership::controller::{ControllerHost, Unusable};
 use crate::membership::metadata_store::StoreOutput;
 use bytes::Bytes;
+use metadata::{Delta, Image, decode_records};
 use quorum::{Output, SnapshotId};
 
 /// When more waits for the job, the control thread loads the snapshot itself, and so fetches nothing further.
 const POSTPONED_BYTES_MAX: usize = 32 << 20;
+/// How many records of a snapshot are decoded at once. Decoded, they take several times the memory.
+const DECODED_RECORDS_MAX: usize = 16_384;
 
 #[derive(Default)]
 pub(super) enum Loading {
@@ -150,5 +152,16 @@ impl Membership {
         let finished = controller_host.finish_loading(result.map(|loaded| *loaded));
         self.must_apply(context, finished);
         self.drive_quorum(context);
+    }
+}
+
+impl SnapshotLoad {
+    /// Takes seconds in a large cluster.
+    pub(crate) fn run(self) -> Result<LoadedSnapshot, String> {
+        let mut image = Image::default();
+        for chunk in self.records.chunks(DECODED_RECORDS_MAX) {
+            image.apply_all(&decode_records(chunk.iter())?).map_err(|error| error.to_string())?;
+        }
+        Ok(LoadedSnapshot { end_offset: self.end_offset, delta: Delta::between(&self.previous, &image), image })
     }
 }

@@ -9,11 +9,12 @@
 use crate::context::{Context, Deadline};
 use crate::interface::Message;
 use crate::interface::job::{CompactionStep, Job, JobFor};
-use crate::replicas::retention_pause;
 use crate::replicas::table::Table;
+use crate::replicas::{CleanerQueue, retention_pause};
 use log::{CleanMemory, CleanProgress, Compaction};
 use std::collections::BTreeMap;
 use std::ops::Bound;
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use types::memory::{Lease, Pool};
 use types::{Instant, TopicPartition};
@@ -23,8 +24,8 @@ const STEPS_PER_SECOND: u64 = 10;
 /// A waiting compaction notices within this time that the rate or the memory limit has changed.
 const RECHECK_MS: u64 = 1000;
 
-#[derive(Default)]
 pub(in crate::replicas) struct CleanerThrottle {
+    queue: Arc<CleanerQueue>,
     /// The partitions whose compaction is due. They take turns in this order, starting after `last`.
     waiting: BTreeMap<TopicPartition, CleanMemory>,
     last: Option<TopicPartition>,
@@ -69,6 +70,10 @@ fn rate(context: &Context) -> Option<u64> {
 }
 
 impl CleanerThrottle {
+    pub fn new(queue: Arc<CleanerQueue>) -> CleanerThrottle {
+        CleanerThrottle { queue, waiting: BTreeMap::new(), last: None, state: State::Idle, booked: None, wake_at: None }
+    }
+
     /// Queues a compaction. The caller drops its job, because that would be outdated by its turn.
     pub fn queue(&mut self, context: &mut Context, table: &mut Table, partition: TopicPartition, memory: CleanMemory) {
         // Any earlier compaction of the partition belongs to a log that has since been opened again.
@@ -125,7 +130,7 @@ impl CleanerThrottle {
     pub fn advance(&mut self, context: &mut Context, table: &mut Table) {
         self.start_due_step(context, table);
         // This shard may have returned its memory, or left the queue.
-        if let Some(first) = context.node.cleaner_queue.first().filter(|first| *first != context.me) {
+        if let Some(first) = self.queue.first().filter(|first| *first != context.me) {
             context.send_to_shard(first, Message::CleanerTurn);
         }
     }
@@ -176,9 +181,9 @@ impl CleanerThrottle {
     fn book(&mut self, context: &Context, started_at: Instant, bytes: u64) {
         self.booked = rate(context).map(|rate| {
             let cost_us = bytes.saturating_mul(1_000_000) / rate;
-            let schedule = &context.node.cleaner_schedule.booked_until_us;
+            let schedule = &self.queue.schedule.booked_until_us;
             // Another shard may not have noticed yet that its booking at an earlier rate is void.
-            if context.node.cleaner_schedule.bytes_per_second.swap(rate, Ordering::Relaxed) != rate {
+            if self.queue.schedule.bytes_per_second.swap(rate, Ordering::Relaxed) != rate {
                 schedule.store(0, Ordering::Relaxed);
             }
             schedule.fetch_max(started_at.0, Ordering::Relaxed);
@@ -189,7 +194,7 @@ impl CleanerThrottle {
     fn next_step_at(&mut self, context: &Context) -> Instant {
         // What was booked at a very low rate must not outlast that rate.
         if self.booked.take_if(|(booked, _)| Some(*booked) != rate(context)).is_some() {
-            context.node.cleaner_schedule.booked_until_us.store(0, Ordering::Relaxed);
+            self.queue.schedule.booked_until_us.store(0, Ordering::Relaxed);
         }
         self.booked.map_or(context.now.at, |(_, at)| at)
     }
@@ -203,12 +208,12 @@ impl CleanerThrottle {
     /// Takes the next partition, once there is memory for its compaction.
     fn admit(&mut self, context: &mut Context) -> Option<(TopicPartition, CleanMemory, Lease)> {
         let Some((partition, wanted)) = self.next_in_turn() else {
-            context.node.cleaner_queue.leave(context.me);
+            self.queue.leave(context.me);
             return None;
         };
         let bytes_max = bytes_max(context);
         let memory = wanted.within(bytes_max);
-        let Some(lease) = context.node.cleaner_queue.admit(context.me, memory.bytes(), bytes_max) else {
+        let Some(lease) = self.queue.admit(context.me, memory.bytes(), bytes_max) else {
             context.reset_timer(&mut self.wake_at, context.now.at.plus_ms(RECHECK_MS), Deadline::Cleaner);
             return None;
         };

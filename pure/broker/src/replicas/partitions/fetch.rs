@@ -1,14 +1,16 @@
 //! Reads a partition for a consumer or follower. A job loads the part of the result that is sent and is not in the page cache.
 
+use crate::context::delayed::{Wait, Waiting};
 use crate::context::{Context, Deadline};
-use crate::interface::delayed::{Wait, Waiting};
 use crate::interface::job::{Job, JobFor};
 use crate::interface::operation::{Outcome, PartitionOp, ReplyTo, SessionId};
 use crate::interface::repair::ScrubRequest;
 use crate::replicas::Replicas;
 use crate::replicas::partitions::failed;
 use crate::replicas::subscriptions::Visible;
+use bytes::Bytes;
 use log::DiskError;
+use log::DiskFile;
 use replica::Read;
 use std::task::Poll::{self, Pending, Ready};
 use types::{ErrorCode, Instant, TopicPartition};
@@ -159,4 +161,16 @@ pub(super) fn warm(
 
 fn is_cut_off(piece: &log::FileRange) -> bool {
     log::DiskFile::length(&piece.file).is_ok_and(|length| length < piece.position + u64::from(piece.length))
+}
+
+/// Copies ranges of segment files into memory. It blocks unless they are in the page cache.
+pub(crate) fn read_ranges(ranges: &[log::FileRange]) -> Result<Bytes, log::DiskError> {
+    let mut bytes = Vec::new();
+    for range in ranges {
+        let start = bytes.len();
+        bytes.resize(start + range.length as usize, 0);
+        let read = range.file.read_at(range.position, &mut bytes[start..])?;
+        bytes.truncate(start + read);
+    }
+    Ok(Bytes::from(bytes))
 }

@@ -8,13 +8,16 @@ mod produce;
 mod retention_slices;
 mod waiters;
 
+pub(crate) use fetch::read_ranges;
+
 use crate::context::Context;
 use crate::interface::operation::{Claim, Outcome, PartitionOp, ReplyTo, SessionId};
-use crate::replicas::Replicas;
+use crate::replicas::{CleanerQueue, Replicas};
 use log::Log;
 use record::Header;
 use replica::{Failure, Fired, Isolation, OffsetSpec, Replica};
 use std::collections::BTreeSet;
+use std::sync::Arc;
 use std::task::Poll::{self, Pending, Ready};
 use types::{ErrorCode, Instant, Offset, TopicPartition};
 
@@ -22,7 +25,6 @@ use types::{ErrorCode, Instant, Offset, TopicPartition};
 const SILENCE_MS: u64 = 1_000;
 
 /// What operations have left to do.
-#[derive(Default)]
 pub(super) struct Work {
     /// Partitions that may have fired waiters or need a sync.
     touched: Vec<TopicPartition>,
@@ -42,6 +44,23 @@ pub(super) struct Work {
     quiescent_at: Option<Instant>,
     pub cleaner: cleaner_throttle::CleanerThrottle,
     retention: retention_slices::RetentionSlices,
+}
+
+impl Work {
+    pub fn new(cleaner_queue: Arc<CleanerQueue>) -> Work {
+        Work {
+            touched: Vec::new(),
+            fired: Vec::new(),
+            followed: BTreeSet::new(),
+            remote_waiters: BTreeSet::new(),
+            unsynced: Vec::new(),
+            flush_at: None,
+            next_round_at: None,
+            quiescent_at: None,
+            cleaner: cleaner_throttle::CleanerThrottle::new(cleaner_queue),
+            retention: Default::default(),
+        }
+    }
 }
 
 impl Replicas {

@@ -1,7 +1,7 @@
 //! Appends produced records and transaction markers on the leader, and delays the acknowledgement as `acks` requires.
 
+use crate::context::delayed::{Wait, Waiting};
 use crate::context::{Context, Deadline};
-use crate::interface::delayed::{Wait, Waiting};
 use crate::interface::operation::{Acknowledge, Claim, Marker, Outcome, PartitionOp, ReplyTo};
 use crate::replicas::{Event, Replicas};
 use bytes::Bytes;

@@ -1,7 +1,7 @@
 //! Completes, expires and cancels delayed produce and fetch operations.
 
+use crate::context::delayed::{Wait, Waiting};
 use crate::context::{Context, Deadline};
-use crate::interface::delayed::{Wait, Waiting};
 use crate::interface::operation::{CallId, Outcome, PartitionOp, ReplyTo};
 use crate::interface::{Level, Message};
 use crate::replicas::subscriptions::Visible;

@@ -10,9 +10,9 @@
 //! the lookup of the largest timestamp covers only local ones. The last tiered offset (ListOffsets -5) includes the
 //! uploaded part of the active segment, so the earliest pending upload (-6) is -1 once every record is uploaded.
 
+use crate::context::delayed::{Wait, Waiting};
 use crate::context::{Context, Deadline};
 use crate::interface::Level;
-use crate::interface::delayed::{Wait, Waiting};
 use crate::interface::operation::{Outcome, PartitionOp, ReplyTo};
 use crate::replicas::Replicas;
 use crate::replicas::partitions::failed;

@@ -2,6 +2,7 @@
 //! was deleted or reassigned while the broker was down. They are renamed as Kafka renames them and reported.
 //! `obsolete` deletes those whose records the partition is known to have.
 
+mod log_end;
 mod obsolete;
 
 use crate::context::{Context, Deadline};

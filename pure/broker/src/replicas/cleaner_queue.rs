@@ -1,5 +1,5 @@
-//! The order in which the shards get memory for a compaction. It is first come, first served, so that small compactions cannot
-//! keep a large one waiting.
+//! What the shards share to limit compactions: the queue for their memory, and the schedule of their I/O. The queue is first
+//! come, first served, so that small compactions cannot keep a large one waiting.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::SeqCst};
@@ -14,12 +14,20 @@ pub(crate) struct CleanerQueue {
     /// By shard. Only that shard changes its ticket.
     tickets: Box<[AtomicU64]>,
     next_ticket: AtomicU64,
+    pub(super) schedule: CleanerSchedule,
+}
+
+/// The rate limit of compactions, and the time up to which the shards have used it up.
+#[derive(Debug, Default)]
+pub(super) struct CleanerSchedule {
+    pub bytes_per_second: AtomicU64,
+    pub booked_until_us: AtomicU64,
 }
 
 impl CleanerQueue {
     pub fn new(budget: Arc<Budget>, shards: u16) -> CleanerQueue {
         let tickets = (0..shards).map(|_| AtomicU64::new(NOT_WAITING)).collect();
-        CleanerQueue { budget, tickets, next_ticket: AtomicU64::new(0) }
+        CleanerQueue { budget, tickets, next_ticket: AtomicU64::new(0), schedule: CleanerSchedule::default() }
     }
 
     /// Leases `bytes` if it is the shard's turn, and all compactions then stay within `bytes_max` or this is the only one.

@@ -1,18 +1,7 @@
 //! The job that completes a move between log directories by replacing the current log with the future log.
 
-use log::{Disk, DiskError, DynDisk, SyncJob, Synced};
-use types::TopicPartition;
-
-/// Syncs the future log and renames both directories.
-pub struct Swap {
-    pub(crate) sync: SyncJob,
-    pub(crate) from: DynDisk,
-    pub(crate) to: DynDisk,
-    pub(crate) future: String,
-    pub(crate) dir_name: String,
-    /// The name of the current directory while it awaits deletion.
-    pub(crate) deleted_name: String,
-}
+use crate::interface::job::Swap;
+use log::{Disk, DiskError, Synced};
 
 impl Swap {
     /// Blocks. On success the new directory is the replica, even after a power loss.
@@ -33,16 +22,4 @@ impl Swap {
         }
         Ok(synced)
     }
-}
-
-/// The move that a swap belongs to.
-#[derive(Clone, Debug)]
-pub(crate) struct Swapping {
-    pub partition: TopicPartition,
-    pub id: u64,
-    pub from: usize,
-    pub to: usize,
-    pub dir_name: String,
-    pub future: String,
-    pub deleted_name: String,
 }

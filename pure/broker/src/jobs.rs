@@ -1,0 +1,68 @@
+//! Runs a [`Job`]. This is the entry point of the job threads, as `Shard::handle` is that of a shard's thread.
+//!
+//! A job owns all that it needs, and never touches a shard's state. The longer ones are implemented in the modules that
+//! start them.
+
+use crate::interface::job::{Job, JobDone, Recover};
+use crate::interface::repair::{RepairDone, RepairJob};
+use crate::replicas::read_ranges;
+use log::{Disk, DiskFile, FileRange, Log, Report};
+
+impl Job {
+    /// Does the work, which may block on the disk or the network.
+    #[must_use]
+    pub fn run(self) -> JobDone {
+        let done = self.execute();
+        // A shard has several job threads, and the memory budget does not cover buffers that they keep between jobs.
+        record::release_buffers();
+        done
+    }
+
+    fn execute(self) -> JobDone {
+        match self {
+            Job::Recover(job) => JobDone::Recovered(job.run().map(Box::new)),
+            Job::Log(job) => JobDone::Log(job.run()),
+            Job::Compact(step) => JobDone::Compacted(step.compaction.step(step.bytes_max)),
+            Job::Warm(ranges) => {
+                let warm = |range: &FileRange| range.file.warm(range.position, u64::from(range.length));
+                JobDone::Warmed(ranges.iter().try_for_each(warm))
+            }
+            Job::Read(ranges) => JobDone::Read(read_ranges(&ranges)),
+            Job::RemoveFolder { disk, path } => JobDone::Removed(disk.remove_folder(&path)),
+            Job::Swap(swap) => JobDone::Swapped(swap.run()),
+            Job::Checkpoint(checkpoint) => JobDone::Checkpointed(checkpoint.run()),
+            Job::Remote(job) => JobDone::Remote(Box::new(job.run())),
+            Job::Backup(backup) => JobDone::BackedUp(backup.run()),
+            Job::Repair(job) => JobDone::Repair(Box::new(job.run())),
+            Job::Plan(situation) => JobDone::Planned(Box::new(situation.plan())),
+            Job::RefreshSchemas(refresh) => JobDone::SchemasRefreshed(refresh()),
+            Job::LoadSnapshot(load) => JobDone::SnapshotLoaded(load.run().map(Box::new)),
+            Job::Snapshot(snapshot) => {
+                let (writer, image) = *snapshot;
+                JobDone::Snapshot(writer.write(image.encoded_snapshot()))
+            }
+        }
+    }
+}
+
+impl Recover {
+    fn run(self) -> Result<(Log, Report), log::Error> {
+        match self.serves_damaged {
+            true => self.recovery.run_despite_damage(self.evidence, &self.segments),
+            false => self.recovery.run(self.evidence, &self.segments, self.leader_epoch),
+        }
+    }
+}
+
+impl RepairJob {
+    fn run(self) -> RepairDone {
+        match self {
+            RepairJob::Scrub(job) => RepairDone::Scrubbed(job.run()),
+            RepairJob::ScrubMetadata(job) => RepairDone::MetadataScrubbed(job.run()),
+            RepairJob::Step(job, epoch) => RepairDone::Stepped(job.run(Some(epoch))),
+            RepairJob::Salvage(job) => RepairDone::Salvaged(job.run()),
+            RepairJob::Download(job) => RepairDone::Downloaded(job.run()),
+            RepairJob::ReadEnd(job) => RepairDone::EndRead(job.run()),
+        }
+    }
+}
