@@ -110,7 +110,7 @@ fn check_locally(shard: &Shard, request: &Request, resource: &Resource, change: 
             let advice = "by this controller's settings; if the brokers have others, send the change to a broker";
             Refused::new(refused.code, format!("{} ({advice})", refused.message))
         }),
-        Ok(next) => check_listeners(shard, request, resource, (&current, &next)),
+        Ok(next) => check_listeners(shard, request, resource, &current, &next),
         Err(refused) if is_default || is_own => Err(refused),
         Err(_) => Ok(()),
     }
@@ -121,7 +121,8 @@ fn check_listeners(
     shard: &Shard,
     request: &Request,
     resource: &Resource,
-    (current, next): (&Overrides, &Overrides),
+    current: &Overrides,
+    next: &Overrides,
 ) -> Result<(), Refused> {
     let (node, settings) = (&shard.context.node, &shard.context.settings.values);
     let Some(validator) = node.security.validator.as_ref().filter(|_| !resource.name.is_empty()) else { return Ok(()) };
@@ -247,7 +248,7 @@ fn preprocess(
             let node = &shard.context.node;
             let result = match change {
                 ConfigChange::Incremental(operations) => {
-                    loggers::alter((node.id, &node.loggers), &resource.name, &operations, validate_only)
+                    loggers::alter(node.id, &node.loggers, &resource.name, &operations, validate_only)
                 }
                 ConfigChange::Refused(refused) => Err(refused),
                 // Kafka's error message.

@@ -21,7 +21,8 @@ pub(super) fn describe(loggers: &Loggers, names: Option<&[Text]>) -> Vec<Describ
 
 /// Changes all the named levels, or none.
 pub(super) fn alter(
-    (own, loggers): (NodeId, &Loggers),
+    own: NodeId,
+    loggers: &Loggers,
     broker: &str,
     operations: &[(Text, Operation)],
     validate_only: bool,

@@ -27,7 +27,7 @@ pub(crate) fn start(shard: &mut Shard, request: Request, body: ShareAcknowledgeR
     let then: session::Then = Box::new(move |shard, session| match session {
         Ok(session) => {
             let closing = (epoch == SessionUpdate::FINAL_EPOCH).then_some(session.id);
-            acknowledgements::apply(shard, (&caller, &reader), acknowledgements, closing)
+            acknowledgements::apply(shard, &caller, &reader, acknowledgements, closing)
                 .then(move |shard, results| respond(shard, &request, &reader.group, results))
         }
         Err(refused) => fail(shard, &request, refused),

@@ -71,7 +71,7 @@ impl Plan {
         let mut warnings = Vec::from_iter(is_empty_voter.then(|| empty_voter_warning(&disk)));
         warnings.extend(first.warnings());
         let known = &first.header().directories;
-        let plan_other = |other| Planned::other(other, (&owner, known, &is_replicated), rng, &mut warnings);
+        let plan_other = |other| Planned::other(other, &owner, known, &is_replicated, rng, &mut warnings);
         let mut directories = scans.into_iter().map(plan_other).collect::<Result<Vec<_>, _>>()?;
         let ids = directories.iter().map(|planned| (planned.directory.path.clone(), planned.directory.id));
         let ids = ids.chain([(Text::from(disk.describe("")), first.header().directory_id)]);
@@ -178,7 +178,9 @@ impl Planned {
     /// A directory other than the metadata directory. Damage makes it offline; another node's or cluster's is an error.
     fn other(
         scanned: Scanned,
-        (owner, known, is_replicated): (&Owner, &BTreeMap<Text, Uuid>, IsReplicated),
+        owner: &Owner,
+        known: &BTreeMap<Text, Uuid>,
+        is_replicated: IsReplicated,
         rng: &mut Rng,
         warnings: &mut Vec<String>,
     ) -> Result<Planned, BootError> {

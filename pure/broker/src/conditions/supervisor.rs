@@ -117,7 +117,7 @@ impl Supervisor {
                 watched.sick_at = now;
             }
             let current = image.demotion(broker.id);
-            let next = watched.next_demotion(now, policy, (broker, current), suspect);
+            let next = watched.next_demotion(now, policy, broker, current, suspect);
             // A single broker has nobody to hand over to.
             if next.as_ref() != current && (running > 1 || current.is_some()) {
                 changes.push((broker.id, next));
@@ -236,7 +236,8 @@ impl Watched {
         &mut self,
         now: Instant,
         policy: &Policy,
-        (broker, current): (&Broker, Option<&Demotion>),
+        broker: &Broker,
+        current: Option<&Demotion>,
         suspect: Option<&Suspect>,
     ) -> Option<Demotion> {
         let lag = self.lag(now, current, suspect).map(|cause| (cause, Vec::new()));

@@ -186,7 +186,8 @@ impl Context {
         now: Now,
         node: Arc<Node>,
         given: Settings,
-        (image, shard_map): (Arc<Image>, Arc<ShardMap>),
+        image: Arc<Image>,
+        shard_map: Arc<ShardMap>,
         rng: Rng,
     ) -> Context {
         let own = Digest::Sha256.mac(&node.security.secret, &me.0.to_be_bytes());

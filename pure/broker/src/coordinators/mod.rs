@@ -48,7 +48,8 @@ impl Coordinators {
         &mut self,
         context: &mut Context,
         replicas: &mut Replicas,
-        (topic, partition): (&str, TopicPartition),
+        topic: &str,
+        partition: TopicPartition,
         read: Result<Bytes, log::DiskError>,
     ) {
         match topic {

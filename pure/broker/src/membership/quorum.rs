@@ -20,6 +20,13 @@ use wire::{ApiKey, FetchRequest, VoteRequest};
 /// The shortest timeout of a link to another quorum node. The quorum gives up on a request sooner.
 const TIMEOUT_MS: u64 = 5_000;
 
+/// The receiver of a quorum RPC, and the token with which the quorum expects the response.
+struct RaftDestination<'a> {
+    to: &'a Address,
+    node: Option<types::NodeId>,
+    token: u64,
+}
+
 impl Membership {
     /// Handles a quorum request from a node or a tool.
     pub(crate) fn perform_quorum(&mut self, context: &mut Context, request: Request, to: ReplyTo) -> Poll<Outcome> {
@@ -236,7 +243,7 @@ impl Membership {
         let Request { cluster_id: id, call } = request;
         let address = context.node.voter_address(to.endpoint.clone());
         let name = self.quorum().map_or(quorum::DEFAULT_LISTENER, |quorum| quorum.voters().listener().clone());
-        let peer = (&address, to.node, token);
+        let peer = RaftDestination { to: &address, node: to.node, token };
         let wants_report = self.quorum().is_some_and(|quorum| quorum.wants_progress_report(&call));
         let unknown_tagged_fields = progress::fields(wants_report.then(bytes::Bytes::new));
         match call {
@@ -268,7 +275,7 @@ impl Membership {
     fn send_raft_rpc<C: RaftRpc>(
         &mut self,
         context: &mut Context,
-        (to, node, token): (&Address, Option<types::NodeId>, u64),
+        RaftDestination { to, node, token }: RaftDestination<'_>,
         channel: RpcChannel,
         request: &C,
     ) {

@@ -15,7 +15,8 @@ use types::TopicPartition;
 pub(super) fn remove_replica_dir(
     context: &mut Context,
     directories: &Directories,
-    (directory, name): (usize, &str),
+    directory: usize,
+    name: &str,
     partition: TopicPartition,
 ) {
     if !directories.is_online(directory) || !directories.disk(directory).exists(name) {

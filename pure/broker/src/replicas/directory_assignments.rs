@@ -26,21 +26,27 @@ pub(crate) struct Assignments {
 
 impl Assignments {
     /// Queues an assignment if the metadata has the replica in another directory.
-    pub(super) fn consider(&mut self, context: &Context, local: (&Directories, &Table), partition: TopicPartition) {
-        if wanted(context, local, partition).is_some() {
+    pub(super) fn consider(
+        &mut self,
+        context: &Context,
+        directories: &Directories,
+        table: &Table,
+        partition: TopicPartition,
+    ) {
+        if wanted(context, directories, table, partition).is_some() {
             self.pending.insert(partition);
         }
     }
 
     /// The next request to the controller, if any.
-    pub(super) fn next(&mut self, context: &Context, local: (&Directories, &Table)) -> Option<Command> {
+    pub(super) fn next(&mut self, context: &Context, directories: &Directories, table: &Table) -> Option<Command> {
         if self.in_flight || self.pending.is_empty() || context.stopping {
             return None;
         }
         let epoch = context.image.broker(context.node.id)?.epoch;
         let mut assignments = Vec::new();
         for partition in self.pending.iter().copied().take(ASSIGNMENTS_MAX).collect::<Vec<_>>() {
-            match wanted(context, local, partition) {
+            match wanted(context, directories, table, partition) {
                 Some(directory) => assignments.push((partition, directory)),
                 None => drop(self.pending.remove(&partition)),
             }
@@ -53,7 +59,8 @@ impl Assignments {
     pub(super) fn on_response(
         &mut self,
         context: &mut Context,
-        (directories, table): (&Directories, &mut Table),
+        directories: &Directories,
+        table: &mut Table,
         outcome: Outcome,
     ) -> Vec<TopicPartition> {
         // Retries the pending assignments that the image does not show by then.
@@ -72,7 +79,7 @@ impl Assignments {
                 moving.push(partition);
             }
             // The replica may have moved or failed since the request.
-            if wanted(context, (directories, table), partition).is_none_or(|wanted| wanted == id) {
+            if wanted(context, directories, table, partition).is_none_or(|wanted| wanted == id) {
                 self.pending.remove(&partition);
             }
         }
@@ -85,7 +92,7 @@ impl Assignments {
 }
 
 /// The directory to report for a replica, unless the controller knows it.
-fn wanted(context: &Context, (directories, table): (&Directories, &Table), partition: TopicPartition) -> Option<Uuid> {
+fn wanted(context: &Context, directories: &Directories, table: &Table, partition: TopicPartition) -> Option<Uuid> {
     let (entry, moving) = (table.hosted(partition)?, table.peek_move(partition));
     let directory = moving.filter(|moving| moving.has_caught_up()).map_or(entry.directory(), Move::destination);
     let assigned = assigned(context, partition);

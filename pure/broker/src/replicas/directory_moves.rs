@@ -92,7 +92,7 @@ impl Replicas {
     pub(super) fn resume_move(&mut self, context: &mut Context, future: Future) {
         let (partition, to) = (future.stored.partition, future.stored.directory);
         if self.table.directory(partition) == Some(to) {
-            remove_replica_dir(context, &self.directories, (to, &future.dir_name), partition);
+            remove_replica_dir(context, &self.directories, to, &future.dir_name, partition);
         } else if self.directories.is_online(to) {
             let trust = self.directories[to].last_run.trust;
             let job = Job::Recover(Box::new(self.recovery(context, &future.stored, &future.dir_name, trust)));
@@ -127,9 +127,9 @@ impl Replicas {
     /// Cancels a move that is not swapping, and deletes the copy if its directory is online.
     fn cancel_move(&mut self, context: &mut Context, partition: TopicPartition) {
         let Some(ended) = self.stop_moving(partition) else { return };
-        remove_replica_dir(context, &self.directories, (ended.destination(), &ended.future.dir_name), partition);
+        remove_replica_dir(context, &self.directories, ended.destination(), &ended.future.dir_name, partition);
         // The destination may already have been reported to the controller.
-        self.assignments.consider(context, (&self.directories, &self.table), partition);
+        self.assignments.consider(context, &self.directories, &self.table, partition);
     }
 
     /// The move resumes when the directory is online again.
@@ -219,7 +219,7 @@ impl Replicas {
             Stage::Assigning | Stage::Confirmed => {}
         }
         if !is_assigned_to(context, &self.directories, partition, moving) {
-            self.assignments.consider(context, (&self.directories, &self.table), partition);
+            self.assignments.consider(context, &self.directories, &self.table, partition);
         } else if !context.has_running_job(partition) {
             self.begin_swap(context, partition);
         }
@@ -243,7 +243,7 @@ impl Replicas {
         match opened {
             Ok(log) => {
                 moving.log = Some(log);
-                self.assignments.consider(context, (&self.directories, &self.table), partition);
+                self.assignments.consider(context, &self.directories, &self.table, partition);
                 self.step_move(context, partition);
             }
             Err(error) => self.move_failed(context, partition, &error),
@@ -356,7 +356,7 @@ impl Replicas {
         let Some(Move { log: Some(log), stage: Stage::Swapping(parked), .. }) = ended.map(|ended| *ended) else {
             // The partition was dropped during the swap, so remove all its directories.
             let all = copies.into_iter().chain([source]);
-            return all.for_each(|dir| remove_replica_dir(context, &self.directories, dir, partition));
+            return all.for_each(|(dir, name)| remove_replica_dir(context, &self.directories, dir, name, partition));
         };
         match done {
             Ok(synced) => self.replace_with_future(context, swap, log, synced),
@@ -365,7 +365,9 @@ impl Replicas {
                 context.log_partition(partition, Level::Error, text);
                 // A source that has failed may be unreadable from now on.
                 if self.directories.is_online(swap.from) {
-                    copies.into_iter().for_each(|dir| remove_replica_dir(context, &self.directories, dir, partition));
+                    copies
+                        .into_iter()
+                        .for_each(|(dir, name)| remove_replica_dir(context, &self.directories, dir, name, partition));
                     self.stop_unless_copy_is_gone(swap);
                 }
             }
@@ -405,7 +407,7 @@ impl Replicas {
         }
         let text = format!("moved {} to log directory {}", context.title(partition), self.directories[swap.to].path);
         context.log_partition(partition, Level::Info, text);
-        remove_replica_dir(context, &self.directories, (swap.from, &swap.deleted_name), partition);
+        remove_replica_dir(context, &self.directories, swap.from, &swap.deleted_name, partition);
         context.checkpoint_soon();
     }
 }

@@ -164,7 +164,7 @@ pub(super) fn find(
     let mut found = BTreeMap::<_, Vec<_>>::new();
     for directory in directories.online() {
         for dir_name in directories.disk(directory).list("").unwrap_or_default() {
-            let Some((topic, partition)) = identify(context, (directories, strays), directory, &dir_name) else {
+            let Some((topic, partition)) = identify(context, directories, strays, directory, &dir_name) else {
                 continue;
             };
             let stored = directories.last_row(directory, &topic, partition);
@@ -190,7 +190,8 @@ pub(super) fn find(
 /// The partition of this shard that `name` is a future replica of. One without a topic id becomes a stray, as in Kafka.
 fn identify(
     context: &mut Context,
-    (directories, strays): (&Directories, &mut Strays),
+    directories: &Directories,
+    strays: &mut Strays,
     directory: usize,
     name: &str,
 ) -> Option<(Text, TopicPartition)> {

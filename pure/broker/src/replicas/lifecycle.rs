@@ -123,7 +123,7 @@ impl Replicas {
         let (partition, is_opening) = (place.partition, self.phase == Phase::Opening);
         // The last run may have ended before it reported where it created a replica, or the source of a move may be offline.
         let is_in_doubt = is_opening && (assigned(context, partition).is_zero() || future.is_some());
-        let directory = match placement::choose(context, (&self.directories, &self.table), partition, is_in_doubt) {
+        let directory = match placement::choose(context, &self.directories, &self.table, partition, is_in_doubt) {
             Ok(directory) => directory,
             Err(offline) => return self.open_in_offline_directory(context, place, offline, future),
         };
@@ -437,7 +437,7 @@ impl Replicas {
             State::Offline(Box::new(Offline { replica, cause, stored, future }))
         });
         self.repairs.forget_scrubs(partition);
-        self.assignments.consider(context, (&self.directories, &self.table), partition);
+        self.assignments.consider(context, &self.directories, &self.table, partition);
     }
 
     /// Takes a directory offline. In the metadata directory only the affected partition goes offline, and the broker
@@ -503,7 +503,7 @@ impl Replicas {
         }
         context.done.extend(parked.into_iter().map(|(_, to)| (to, Outcome::refused(code, ""))));
         if let Some(Future { dir_name, stored }) = future {
-            remove_replica_dir(context, &self.directories, (stored.directory, &dir_name), partition);
+            remove_replica_dir(context, &self.directories, stored.directory, &dir_name, partition);
         }
         self.events.push(Event::Follows { partition, leader: None });
         self.events.extend(names::is_internal(&topic).then_some(Event::Coordinates { partition, leads: false }));
@@ -527,7 +527,7 @@ impl Replicas {
             && let Some((topic, directory, _)) = self.table.remove(partition)
         {
             let name = replica_dirs::name(&topic, partition.partition);
-            remove_replica_dir(context, &self.directories, (directory, &name), partition);
+            remove_replica_dir(context, &self.directories, directory, &name, partition);
             self.reconcile(context, partition);
         }
     }

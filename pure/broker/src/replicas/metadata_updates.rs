@@ -93,13 +93,13 @@ impl Replicas {
             match change {
                 TopicChange::Created => {
                     debug_assert!(!self.table.has_topic(id), "a topic is created once");
-                    self.note_changed((context, last), id, topic, topic.into_iter().flat_map(all));
+                    self.note_changed(context, last, id, topic, topic.into_iter().flat_map(all));
                 }
-                TopicChange::Changed(indexes) => self.note_changed((context, last), id, topic, indexes.iter().copied()),
+                TopicChange::Changed(indexes) => self.note_changed(context, last, id, topic, indexes.iter().copied()),
                 TopicChange::Deleted(topic) => {
                     self.configs.forget(id);
                     self.directories.preferred.retain(|partition, _| partition.topic != id);
-                    self.note_changed((context, last), id, None, all(topic));
+                    self.note_changed(context, last, id, None, all(topic));
                     deleted.push(DeletedTopic { name: topic.name.clone(), id });
                 }
             }
@@ -113,7 +113,8 @@ impl Replicas {
 
     fn note_changed(
         &mut self,
-        (context, last): (&mut Context, &Image),
+        context: &mut Context,
+        last: &Image,
         id: TopicId,
         topic: Option<&Topic>,
         indexes: impl Iterator<Item = PartitionIndex>,
@@ -228,8 +229,8 @@ impl Replicas {
         self.review_missing(context, partition);
         self.review_unreadable(context, partition);
         self.apply_cut(context, partition);
-        let local = (&self.directories, &self.table);
-        let must_catch_up = self.remote.as_mut().is_some_and(|it| it.note_election(context, local, partition));
+        let must_catch_up =
+            self.remote.as_mut().is_some_and(|it| it.note_election(context, &self.directories, &self.table, partition));
         self.assume_role(context, partition, must_catch_up);
     }
 
@@ -292,7 +293,7 @@ impl Replicas {
             self.work.followed.insert(partition);
         }
         self.coordinate(context, partition, led, leads);
-        self.assignments.consider(context, (&self.directories, &self.table), partition);
+        self.assignments.consider(context, &self.directories, &self.table, partition);
     }
 
     /// A coordinator runs on the leader of its partition.

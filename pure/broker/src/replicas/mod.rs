@@ -198,11 +198,11 @@ impl Replicas {
 
     /// The next AssignReplicasToDirs request, if any. Pass its outcome to `assigned_by`.
     pub fn next_assignments(&mut self, context: &Context) -> Option<Command> {
-        self.assignments.next(context, (&self.directories, &self.table))
+        self.assignments.next(context, &self.directories, &self.table)
     }
 
     pub fn assigned_by(&mut self, context: &mut Context, outcome: Outcome) {
-        for partition in self.assignments.on_response(context, (&self.directories, &mut self.table), outcome) {
+        for partition in self.assignments.on_response(context, &self.directories, &mut self.table, outcome) {
             self.touch(partition);
         }
     }

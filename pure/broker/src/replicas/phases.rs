@@ -49,7 +49,7 @@ impl Replicas {
             }
             // The others are no longer hosted here. They stay if an offline log directory may hold the original.
             for (partition, future) in futures.into_iter().filter(|_| self.directories.first_offline().is_none()) {
-                remove_replica_dir(context, &self.directories, (future.stored.directory, &future.dir_name), partition);
+                remove_replica_dir(context, &self.directories, future.stored.directory, &future.dir_name, partition);
             }
         }
         self.phase = Phase::Loading;

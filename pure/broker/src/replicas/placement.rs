@@ -17,7 +17,8 @@ use types::{Offset, TopicPartition};
 /// any if the metadata may not tell (`is_in_doubt`).
 pub(super) fn choose(
     context: &Context,
-    (directories, table): (&Directories, &Table),
+    directories: &Directories,
+    table: &Table,
     partition: TopicPartition,
     is_in_doubt: bool,
 ) -> Result<usize, usize> {

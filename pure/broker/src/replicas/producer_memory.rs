@@ -79,7 +79,8 @@ impl ProducerMemory {
     pub fn admit(
         &mut self,
         context: &Context,
-        (partition, application): (TopicPartition, Application),
+        partition: TopicPartition,
+        application: Application,
         replica: &mut Replica,
         records: &[u8],
     ) -> Result<Room, Rejected> {

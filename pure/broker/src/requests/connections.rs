@@ -103,6 +103,14 @@ pub(crate) struct Next {
     pub frame: Bytes,
 }
 
+/// When a request was received and started, and the size of its frame.
+#[derive(Clone, Copy)]
+pub(crate) struct Arrival {
+    pub received: Instant,
+    pub started: Instant,
+    pub bytes: usize,
+}
+
 /// The frame and start time of a pending controller request.
 pub(crate) struct RetainedRequest {
     pub key: ApiKey,
@@ -146,7 +154,8 @@ impl Connections {
         &mut self,
         now: Instant,
         connection: ConnId,
-        (address, local): (SocketAddr, SocketAddr),
+        address: SocketAddr,
+        local: SocketAddr,
         certified: Option<Text>,
     ) {
         let peer = Peer {
@@ -355,7 +364,7 @@ impl Connections {
         &mut self,
         slot: SlotId,
         key: ApiKey,
-        (received, started, bytes): (Instant, Instant, usize),
+        Arrival { received, started, bytes }: Arrival,
         frame: Option<Bytes>,
     ) {
         if let Some(session) = self.sessions.get_mut(&slot.connection) {

@@ -244,7 +244,8 @@ impl Restore {
         &self,
         source: &StoredPartition,
         with_removed: bool,
-        (id, name): (TopicId, &Text),
+        id: TopicId,
+        name: &Text,
         now: Timestamp,
     ) -> Result<Copied, String> {
         let keys = &PartitionKeys::new(&self.cluster_id, TopicPartition { topic: id, ..source.partition });

@@ -94,9 +94,9 @@ impl Shard {
         while self.replication.has_work()
             && let Some(fetch) = self.replication.next_fetch(&mut self.context, &mut self.replicas)
         {
-            let from = (fetch.leader, fetch.channel);
+            let (leader, channel) = (fetch.leader, fetch.channel);
             self.send_rpc(&fetch.rpc(), move |shard, result| {
-                shard.replication.on_fetch_response(&mut shard.context, &mut shard.replicas, from, result);
+                shard.replication.on_fetch_response(&mut shard.context, &mut shard.replicas, leader, channel, result);
                 shard.send_range_requests();
             });
         }

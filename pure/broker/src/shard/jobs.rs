@@ -18,8 +18,8 @@ impl Shard {
             (JobFor::Partition(partition), JobDone::Log(done)) => {
                 self.replicas.partition_job_done(&mut self.context, partition, done)
             }
-            (JobFor::Partition(_), JobDone::Compacted(step)) => {
-                self.replicas.compaction_step_done(&mut self.context, step)
+            (JobFor::Partition(_), JobDone::Compacted((progress, bytes))) => {
+                self.replicas.compaction_step_done(&mut self.context, progress, bytes)
             }
             (JobFor::MetadataLog, JobDone::Log(done)) => self.membership.quorum_job_done(&mut self.context, done),
             (JobFor::MetadataLog, JobDone::Snapshot(written)) => {
@@ -39,7 +39,7 @@ impl Shard {
                 self.replicas.warmed(&mut self.context, waiter, result)
             }
             (JobFor::Load { topic, partition }, JobDone::Read(read)) => {
-                self.coordinators.was_read(&mut self.context, &mut self.replicas, (topic, partition), read)
+                self.coordinators.was_read(&mut self.context, &mut self.replicas, topic, partition, read)
             }
             (JobFor::Move { partition, id }, JobDone::Read(read)) => {
                 self.replicas.move_read(&mut self.context, partition, id, read)

@@ -119,20 +119,20 @@ pub(crate) struct Parts {
 
 impl Shard {
     pub(crate) fn new(parts: Parts) -> Shard {
-        let memory = (parts.node.memory.clone(), usize::from(parts.node.data_shard_count()));
         let Parts { me, now, node, given, image, seed, .. } = parts;
         let authorization = AuthorizationCache::new(Authorizer::of(&given), AuditFilter::of(&given));
         let rng = Rng::new(seed ^ u64::from(me.0) << 48);
-        let mut context = Context::new(me, now, node, given, (image, parts.shard_map), rng);
+        let mut context = Context::new(me, now, node, given, image, parts.shard_map, rng);
         // Only a sole voter has the metadata this early.
         if parts.membership.knows_image() && context.is_only_broker() {
             context.time = ClusterTime::Local;
         }
         let slots = context.settings.unsigned(setting!("max.incremental.fetch.session.cache.slots"));
         let slots = usize::try_from(slots).unwrap_or(usize::MAX);
+        let (memory, data_shards) = (context.node.memory.clone(), usize::from(context.node.data_shard_count()));
         Shard {
             connections: Connections::new(&context),
-            fetch_sessions: Sessions::new(me, slots, memory, context.node.follower_session_bytes.clone()),
+            fetch_sessions: Sessions::new(me, slots, memory, data_shards, context.node.follower_session_bytes.clone()),
             queries: Default::default(),
             quotas: Quotas::new(&context.settings),
             client_metrics: PushedMetrics::new(&context),
@@ -179,7 +179,7 @@ impl Shard {
                 {
                     self.authorization.note_event(event);
                 }
-                self.connections.open(now.at, connection, (peer, local), entrance.certified);
+                self.connections.open(now.at, connection, peer, local, entrance.certified);
                 self.connections.note_created(&self.context.node, local);
                 if entrance.is_stranger {
                     self.health.unauthenticated.opened(connection);

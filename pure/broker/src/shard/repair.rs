@@ -35,7 +35,7 @@ impl Shard {
             match kind {
                 PeerRequestKind::Read(wanted) => {
                     let (request, anchor) = (read(partition, &wanted), wanted.anchor);
-                    self.send_to_peer(to, (&request, 0), move |shard, response| {
+                    self.send_to_peer(to, &request, 0, move |shard, response| {
                         respond(shard, response.map(|it| salvaged(it, anchor)));
                     });
                 }
@@ -59,7 +59,7 @@ impl Shard {
                 let topic = self.topic_name(partition.topic).unwrap_or_default();
                 let topics = vec![OffsetForLeaderTopic { topic, partitions, ..Default::default() }];
                 let request = OffsetForLeaderEpochRequest { topics, ..Default::default() };
-                self.send_to_peer(leader, (&request, 4), |shard, response| {
+                self.send_to_peer(leader, &request, 4, |shard, response| {
                     let end = response.as_ref().and_then(epoch_end);
                     shard.replicas.strays.epoch_ended(&mut shard.context, &shard.replicas.directories, end);
                 });
@@ -87,13 +87,14 @@ impl Shard {
             topics: vec![ScrubbedTopic { name, partitions: vec![partition.partition.0], ..Default::default() }],
             ..Default::default()
         };
-        self.send_to_peer(to, (&request, 0), move |shard, response| then(shard, response.as_ref().and_then(scrubbed)));
+        self.send_to_peer(to, &request, 0, move |shard, response| then(shard, response.as_ref().and_then(scrubbed)));
     }
 
     fn send_to_peer<C: Call>(
         &mut self,
         to: NodeId,
-        (request, version): (&C, i16),
+        request: &C,
+        version: i16,
         then: impl FnOnce(&mut Shard, Option<C::Response>) + Send + 'static,
     ) {
         let Some(to) = &self.context.broker_address(to) else { return then(self, None) };
@@ -113,7 +114,7 @@ impl Shard {
                 self.replicas.move_scrubbed(&mut self.context, *partition, *id, done)
             }
             (JobFor::Repair { partition, id }, RepairDone::Stepped(stepped)) => {
-                self.replicas.repair_stepped(&mut self.context, (*partition, *id), stepped);
+                self.replicas.repair_stepped(&mut self.context, *partition, *id, stepped);
             }
             (JobFor::Repair { partition, id }, RepairDone::Downloaded(result)) => {
                 use remote::ErrorKind::{Conflict, Corrupt, Denied, NotFound, Unavailable};

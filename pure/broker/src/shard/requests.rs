@@ -6,7 +6,7 @@
 use crate::interface::operation::{CallId, Outcome, ReplyTo, ShardOp};
 use crate::interface::usage::Counter;
 use crate::interface::{ConnId, Frame, Level, Message, Output};
-use crate::requests::connections::{ClosedConnection, Next};
+use crate::requests::connections::{Arrival, ClosedConnection, Next};
 use crate::requests::forwarding::{Route, is_for_controller, is_premature};
 use crate::requests::quotas::Throttler;
 use crate::requests::unsupported::Unsupported;
@@ -100,7 +100,7 @@ impl Shard {
     }
 
     fn start_request(&mut self, Next { slot, received, frame }: Next) {
-        let arrival = (received, self.context.now.at, frame.len());
+        let arrival = Arrival { received, started: self.context.now.at, bytes: frame.len() };
         if self.sasl_sessions.expects_raw_token(slot.connection) {
             // It takes a slot like a request, so that later frames wait behind a delayed failure.
             self.connections.start(slot, ApiKey::SaslAuthenticate, arrival, None);

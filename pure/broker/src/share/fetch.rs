@@ -54,7 +54,8 @@ impl Shares {
         &mut self,
         context: &mut Context,
         replicas: &mut Replicas,
-        (member, session): (&Member, SessionId),
+        member: &Member,
+        session: SessionId,
         partitions: &[TopicPartition],
         limits: FetchLimits,
     ) -> Fetched {
@@ -63,7 +64,7 @@ impl Shares {
             if fetched.left.is_spent() {
                 break;
             }
-            match self.acquire_one(context, replicas, (member, session), partition, &mut fetched) {
+            match self.acquire_one(context, replicas, member, session, partition, &mut fetched) {
                 Ok(Some(delivery)) => fetched.partitions.push((partition, Ok(delivery))),
                 Ok(None) => {}
                 Err(refused) => fetched.partitions.push((partition, Err(refused))),
@@ -76,12 +77,13 @@ impl Shares {
         &mut self,
         context: &mut Context,
         replicas: &mut Replicas,
-        (member, session): (&Member, SessionId),
+        member: &Member,
+        session: SessionId,
         partition: TopicPartition,
         fetched: &mut Fetched,
     ) -> Result<Option<Delivery>, Refused> {
         let admits_new = !self.is_full();
-        let id = self.join(context, replicas, (member, session), partition)?;
+        let id = self.join(context, replicas, member, session, partition)?;
         let replica = leader(replicas, partition)?;
         let hosted = self.hosted.get_mut(&id).expect("it was just joined");
         hosted.end_turn(session);
@@ -109,13 +111,14 @@ impl Shares {
         &mut self,
         context: &mut Context,
         replicas: &mut Replicas,
-        session: (&Member, SessionId),
+        member: &Member,
+        session: SessionId,
         partitions: &[TopicPartition],
         enough_bytes: u32,
     ) -> u64 {
         let mut measure = |partition| {
             let admits_new = !self.is_full();
-            let id = self.join(context, replicas, session, partition).ok()?;
+            let id = self.join(context, replicas, member, session, partition).ok()?;
             self.advance(context, replicas, id);
             let (hosted, replica) = (self.hosted.get(&id)?, leader(replicas, partition).ok()?);
             types::mark!("share-fetch-measures-in-its-turn", hosted.turn.is_some() && !hosted.waiters.is_empty());
@@ -171,7 +174,7 @@ impl Hosted {
             if scan.warm.is_some() {
                 break;
             }
-            from = scan.offer((state, &mut self.delay), &mut acquisition, offset, slice)?.min(end);
+            from = scan.offer(state, &mut self.delay, &mut acquisition, offset, slice)?.min(end);
             if from <= offset && !is_delayed(state, &self.delay, scan.now.at, offset) {
                 self.exhausted = (!scan.limits.is_spent()).then_some((offset, end));
                 break;
@@ -188,7 +191,8 @@ impl Scan<'_> {
     /// Offers the batches of a read at `from` while they hold available records. Returns the offset to continue from.
     fn offer(
         &mut self,
-        (state, delay): (&mut SharePartition, &mut Delay),
+        state: &mut SharePartition,
+        delay: &mut Delay,
         acquisition: &mut Acquisition,
         from: Offset,
         Slice { pieces, mut aborted, .. }: Slice,

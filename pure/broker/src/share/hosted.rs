@@ -59,12 +59,7 @@ impl Hosted {
         Hosted { key, leader_epoch, delay: Delay::new(delay_ms), ..Hosted::default() }
     }
 
-    pub fn join(
-        &mut self,
-        now: Instant,
-        (member, session): (&Text, SessionId),
-        admits_new: bool,
-    ) -> Result<(), Refused> {
+    pub fn join(&mut self, now: Instant, member: &Text, session: SessionId, admits_new: bool) -> Result<(), Refused> {
         if let Some(refused) = self.storage.load_failure() {
             return Err(refused.clone());
         }

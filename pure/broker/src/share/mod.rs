@@ -143,20 +143,27 @@ impl Shares {
                 return Ready(Outcome::Changed);
             }
             Action::Acknowledge { partition, acknowledgements } => {
-                match self.acknowledge(context, replicas, (&member, partition), &acknowledgements, to) {
+                match self.acknowledge(context, replicas, &member, partition, &acknowledgements, to) {
                     Ok(true) => return Ready(Outcome::Changed),
                     Ok(false) => return Pending,
                     Err(refused) => Err(refused),
                 }
             }
             Action::Acquire { session, partitions, limits } => {
-                Ok(Reply::Fetched(self.acquire(context, replicas, (&member, session), &partitions, limits)))
+                Ok(Reply::Fetched(self.acquire(context, replicas, &member, session, &partitions, limits)))
             }
             Action::Measure { session, partitions, enough_bytes } => {
-                Ok(Reply::Bytes(self.measure(context, replicas, (&member, session), &partitions, enough_bytes)))
+                Ok(Reply::Bytes(self.measure(context, replicas, &member, session, &partitions, enough_bytes)))
             }
             Action::Watch { session, partitions, until } => {
-                return self.watch(context, replicas, (&member, session), &partitions, (until, to));
+                return self.watch(
+                    context,
+                    replicas,
+                    &member,
+                    session,
+                    waiters::Awaited { partitions: &partitions, until },
+                    to,
+                );
             }
         };
         Ready(match reply {
@@ -203,7 +210,8 @@ impl Shares {
         &mut self,
         context: &mut Context,
         replicas: &mut Replicas,
-        (member, partition): (&Member, TopicPartition),
+        member: &Member,
+        partition: TopicPartition,
         acknowledgements: &[Acknowledgement],
         to: ReplyTo,
     ) -> Result<bool, Refused> {
@@ -289,7 +297,8 @@ impl Shares {
         &mut self,
         context: &mut Context,
         replicas: &mut Replicas,
-        (member, session): (&Member, SessionId),
+        member: &Member,
+        session: SessionId,
         partition: TopicPartition,
     ) -> Result<HostedId, Refused> {
         let leader_epoch = leader(replicas, partition)?.leader_epoch();
@@ -308,7 +317,7 @@ impl Shares {
         let admits_new = !self.is_full();
         let hosted = self.hosted.get_mut(&id).expect("every id has its partition");
         leader(replicas, partition)?.log().map_or(Ok(()), |log| hosted.delay.check_retention(log.config()))?;
-        hosted.join(context.now.at, (&member.id, session), admits_new).map(|()| id)
+        hosted.join(context.now.at, &member.id, session, admits_new).map(|()| id)
     }
 
     /// Starts whatever a share partition needs next.

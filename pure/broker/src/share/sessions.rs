@@ -55,7 +55,8 @@ impl Sessions {
     pub fn open(
         &mut self,
         member: &Member,
-        (id, connection): (SessionId, ConnId),
+        id: SessionId,
+        connection: ConnId,
         partitions: &[TopicPartition],
     ) -> Result<SessionView, Refused> {
         let session =
@@ -155,7 +156,7 @@ mod tests {
     }
 
     fn open(sessions: &mut Sessions, number: u64, partitions: &[TopicPartition]) -> Result<SessionView, Refused> {
-        sessions.open(&member(number), (SessionId { shard: ShardId(0), number }, ConnId(number)), partitions)
+        sessions.open(&member(number), SessionId { shard: ShardId(0), number }, ConnId(number), partitions)
     }
 
     #[test]

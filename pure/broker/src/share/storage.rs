@@ -242,7 +242,7 @@ fn reset_offset(
         OffsetReset::ByDuration { ms } => {
             let since = Timestamp(context.now.wall.0.saturating_sub(ms).max(0));
             let listed = replicas
-                .offset_for_timestamp(context, partition, since, (isolation, epoch))
+                .offset_for_timestamp(context, partition, since, isolation, epoch)
                 .map_err(|failure| failure.code)?;
             match listed.ok_or(ErrorCode::OFFSET_NOT_AVAILABLE)?.offset {
                 Offset::NONE => OffsetSpec::Latest,

@@ -24,14 +24,21 @@ pub(super) struct Waiter {
     partitions: Vec<HostedId>,
 }
 
+/// The partitions that a share fetch waits for, and the event that ends the wait.
+pub(super) struct Awaited<'a> {
+    pub partitions: &'a [TopicPartition],
+    pub until: Wakeup,
+}
+
 impl Shares {
     pub(super) fn watch(
         &mut self,
         context: &mut Context,
         replicas: &mut Replicas,
-        (member, session): (&Member, SessionId),
-        partitions: &[TopicPartition],
-        (until, to): (Wakeup, ReplyTo),
+        member: &Member,
+        session: SessionId,
+        Awaited { partitions, until }: Awaited<'_>,
+        to: ReplyTo,
     ) -> Poll<Outcome> {
         let ids: Option<Vec<_>> = partitions.iter().map(|partition| self.id_of(member, *partition)).collect();
         // A partition that was evicted since the last attempt is loaded, or reports its error, in the next one.

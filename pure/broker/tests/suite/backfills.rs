@@ -122,7 +122,7 @@ fn a_recall_keeps_the_arrival() {
         reassign(brokers, &[2]);
         brokers.sleep_ms(20_000);
         let recall = [("remote.storage.enable", "false"), ("vltava.remote.recall.on.disable", "true")];
-        alter_configs(brokers, 1, (ResourceKind::Topic, "t"), &recall).unwrap();
+        alter_configs(brokers, 1, ResourceKind::Topic, "t", &recall).unwrap();
         brokers.sleep_ms(40_000);
         assert_eq!(offset(brokers, 2, EARLIEST_LOCAL), 0);
     });

@@ -79,7 +79,7 @@ fn registered(brokers: &mut Brokers) -> BTreeSet<i32> {
 }
 
 fn configure(brokers: &mut Brokers, name: &str, value: &str) {
-    alter_configs(brokers, running(brokers), (Broker, ""), &[(name, value)]).expect("it is valid");
+    alter_configs(brokers, running(brokers), Broker, "", &[(name, value)]).expect("it is valid");
 }
 
 fn started_moves(brokers: &Brokers) -> usize {
@@ -123,7 +123,7 @@ fn a_failed_disk_is_replaced_after_the_delay() {
 #[test]
 fn healing_only_advises_or_is_off_if_told_so_and_spares_a_cordoned_broker() {
     let mut brokers = start(1, 1, &[("vltava.healing.mode", "advise")]);
-    alter_configs(&mut brokers, 3, (Broker, "3"), &[("cordoned.log.dirs", "*")]).expect("it is valid");
+    alter_configs(&mut brokers, 3, Broker, "3", &[("cordoned.log.dirs", "*")]).expect("it is valid");
     brokers.kill(3);
     brokers.sleep_ms(40_000);
     assert!(plan(&mut brokers).obstacles[0].contains("counts as maintenance"));
@@ -203,7 +203,7 @@ fn a_manual_assignment_is_not_balanced_unless_the_operator_allows_it() {
     (0..3).for_each(|index| assert!(produce(&mut brokers, 1, "t", index, &value(index)).is_ok()));
     brokers.sleep_ms(20_000);
     assert_eq!(counts(&mut brokers)[..3], [3, 0, 0]);
-    alter_configs(&mut brokers, 1, (Topic, "t"), &[("vltava.balancing.enable", "true")]).expect("it is valid");
+    alter_configs(&mut brokers, 1, Topic, "t", &[("vltava.balancing.enable", "true")]).expect("it is valid");
     brokers.sleep_ms(20_000);
     assert_eq!(counts(&mut brokers)[..3], [1, 1, 1]);
 }
@@ -259,7 +259,7 @@ fn a_decommission_can_be_cancelled_and_waits_for_a_target() {
     assert!(plan(&mut brokers).moves.iter().all(|it| it.reason != "decommission"));
     assert_whole(&mut brokers);
     for (resource, value, why) in [("", "three", "not a node id"), ("1", "3", "single node")] {
-        let refused = alter_configs(&mut brokers, 1, (Broker, resource), &[(DECOMMISSIONED, value)]);
+        let refused = alter_configs(&mut brokers, 1, Broker, resource, &[(DECOMMISSIONED, value)]);
         assert!(refused.expect_err("it is invalid").contains(why));
     }
 }
@@ -349,7 +349,7 @@ fn a_rack_that_returns_gets_its_replicas_back_without_balancing() {
     assert!(
         partitions(&mut brokers, 1, "chosen")[0].replica_nodes == [1, 4] && has_issue(&mut brokers, "shared_racks")
     );
-    alter_configs(&mut brokers, 1, (Topic, "chosen"), &[("vltava.balancing.enable", "false")]).expect("it is valid");
+    alter_configs(&mut brokers, 1, Topic, "chosen", &[("vltava.balancing.enable", "false")]).expect("it is valid");
     brokers.sleep_ms(6000);
     assert!(!has_issue(&mut brokers, "shared_racks"));
 }
@@ -494,7 +494,7 @@ fn strays_that_may_have_the_only_copy_of_a_record_are_kept() {
     assert!(produce(&mut brokers, 5, "unclean", 0, "lost").is_ok());
     let others = ["whole", "ahead"];
     for topic in others {
-        alter_configs(&mut brokers, 5, (Topic, topic), &[("unclean.leader.election.enable", "false")])
+        alter_configs(&mut brokers, 5, Topic, topic, &[("unclean.leader.election.enable", "false")])
             .expect("it is valid");
     }
     brokers.kill(5);
@@ -707,7 +707,7 @@ fn a_node_may_not_stop_while_another_is_down_or_it_is_catching_up() {
         assert_eq!(stop_reasons(&mut brokers, node), ["quorum_degraded", "under_replicated"]);
     }
     configure(&mut brokers, "follower.replication.throttled.rate", "1");
-    alter_configs(&mut brokers, 1, (Topic, "t"), &[("follower.replication.throttled.replicas", "*")])
+    alter_configs(&mut brokers, 1, Topic, "t", &[("follower.replication.throttled.replicas", "*")])
         .expect("it is valid");
     brokers.disks[2][0] = log::MemoryDisk::new(99).named(crate::brokers::ROOTS[0]);
     brokers.restart(3, &[0]);
@@ -844,7 +844,7 @@ fn a_cordon_is_described_until_the_controller_knows_that_it_has_ended() {
     let mut brokers = start(1, 1, &[]);
     let mut set = |cordoned, dropped| {
         brokers.dropped = dropped;
-        alter_configs(&mut brokers, 3, (Broker, "3"), &[("cordoned.log.dirs", cordoned)]).expect("it is valid");
+        alter_configs(&mut brokers, 3, Broker, "3", &[("cordoned.log.dirs", cordoned)]).expect("it is valid");
         brokers.exchange(3, 5, &wire::DescribeLogDirsRequest::default()).results[0].is_cordoned
     };
     assert!(set("*", None));

@@ -85,7 +85,7 @@ fn a_log_start_offset_is_reported_only_once_a_kill_cannot_undo_it() {
         brokers.hold_checkpoints();
         let [deleter, lister] = [0, 1].map(|shard| brokers.connect_to_shard(1, shard));
         match is_retention {
-            true => alter_configs(&mut brokers, 1, (Topic, "t"), &[("retention.bytes", "0")]).expect("it is valid"),
+            true => alter_configs(&mut brokers, 1, Topic, "t", &[("retention.bytes", "0")]).expect("it is valid"),
             false => brokers.send(deleter, 2, &delete),
         }
         brokers.sleep_ms(3000);

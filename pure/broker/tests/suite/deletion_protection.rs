@@ -58,12 +58,12 @@ fn the_file_of_either_node_protects_the_internal_topics() {
                 &format!("of node {node}. To delete it, first run `vltava config alter --broker default"),
             );
         }
-        alter_configs(brokers, 2, (Topic, "_schemas"), &[(TOPIC_SETTING, "false")]).unwrap();
+        alter_configs(brokers, 2, Topic, "_schemas", &[(TOPIC_SETTING, "false")]).unwrap();
         for version in [0, 5] {
             create(brokers, "t");
             assert_eq!(delete(brokers, version, &[&INTERNAL[..], &["t"]].concat()), INTERNAL);
         }
-        alter_configs(brokers, 2, (Broker, ""), &[(BROKER_SETTING, "false")]).unwrap();
+        alter_configs(brokers, 2, Broker, "", &[(BROKER_SETTING, "false")]).unwrap();
         assert_eq!(delete(brokers, 5, &INTERNAL), [""; 0]);
     }
 }
@@ -77,7 +77,7 @@ fn a_replacement_of_all_configs_lifts_a_protection_only_by_name() {
     ] {
         let brokers = &mut start(&[("vltava.schema.registry.topic", "own"), (BROKER_SETTING, "false")], &[]);
         let id = create(brokers, "own");
-        alter_configs(brokers, 2, (kind, resource), &[(setting, "TRUE")]).unwrap();
+        alter_configs(brokers, 2, kind, resource, &[(setting, "TRUE")]).unwrap();
         for change in [("compression.type", "lz4"), (setting, "false")] {
             assert_eq!(delete(brokers, 5, &["own"]), ["own"]);
             check_refused(brokers, id, &format!("`vltava {command} {setting}=false`"));

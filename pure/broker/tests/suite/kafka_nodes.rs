@@ -202,8 +202,8 @@ fn schema_validation_cannot_be_enabled_beside_kafka() {
     let cluster = &mut Cluster::start(&[]);
     crate::requests::create(&mut cluster.world, "t", 1);
     cluster.register(2, KAFKA_4_3, -1);
-    let (topic, config) = ((metadata::config::ResourceKind::Topic, "t"), (metadata::schema_validation::VALUE, "true"));
-    let refusal = crate::share_partitions::queue::alter_configs(&mut cluster.world, 1, topic, &[config]);
+    let (kind, config) = (metadata::config::ResourceKind::Topic, (metadata::schema_validation::VALUE, "true"));
+    let refusal = crate::share_partitions::queue::alter_configs(&mut cluster.world, 1, kind, "t", &[config]);
     assert!(refusal.unwrap_err().contains("runs an Apache Kafka release"));
 }
 

@@ -23,8 +23,8 @@ fn views(cluster: &mut Fixture, nodes: &[i32]) -> Vec<ClusterMetrics> {
 fn traffic_tells_consumers_from_followers_and_failures_from_expected_errors() {
     let mut cluster = Fixture::start(3, &[]);
     cluster.lead("t", &[1, 2, 3]);
-    cluster.alter(ResourceKind::Topic, "t", ("max.message.bytes", "1000"));
-    cluster.alter(ResourceKind::Topic, "t", ("message.timestamp.after.max.ms", "1000"));
+    cluster.alter(ResourceKind::Topic, "t", "max.message.bytes", "1000");
+    cluster.alter(ResourceKind::Topic, "t", "message.timestamp.after.max.ms", "1000");
     let bytes = 2 * cluster.batch(Template::default(), 0, Some(&[b'x'; 100])).len() as u64;
     cluster.fill(2, 100).exchange(1, 12, &fetch_request());
     assert_ne!(cluster.produce(0, 2000), 0);
@@ -90,8 +90,8 @@ fn pushed_metrics_are_decompressed_within_the_limit_and_expire() {
     assert_eq!(push(cluster, Codec::None, MESSAGE, false), ErrorCode::NONE);
     assert!(pushed_names(cluster).is_empty(), "there is no subscription");
 
-    cluster.alter(ResourceKind::ClientMetrics, "all", ("metrics", "a."));
-    cluster.alter(ResourceKind::ClientMetrics, "all", ("interval.ms", "30000"));
+    cluster.alter(ResourceKind::ClientMetrics, "all", "metrics", "a.");
+    cluster.alter(ResourceKind::ClientMetrics, "all", "interval.ms", "30000");
     for codec in Codec::ALL {
         assert_eq!(push(cluster, codec, MESSAGE, codec == Codec::None), ErrorCode::NONE, "{codec}");
         assert_eq!(push(cluster, codec, &MESSAGE.repeat(30), false), ErrorCode::TELEMETRY_TOO_LARGE, "{codec}");

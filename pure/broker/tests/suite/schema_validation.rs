@@ -133,7 +133,7 @@ impl Fixture {
 }
 
 fn set(brokers: &mut Brokers, topic: &str, configs: &[(&str, &str)]) -> Result<(), String> {
-    alter_configs(brokers, 1, (ResourceKind::Topic, topic), configs)
+    alter_configs(brokers, 1, ResourceKind::Topic, topic, configs)
 }
 
 /// An empty value stands for null.

@@ -59,7 +59,7 @@ impl Cluster {
         let Some((topic, partitions)) = choose(&restore, &names).filter(|_| rng.one_in(3)) else { return };
         let (id, unread) = (TopicId::random(rng), Unread::default());
         for source in &partitions {
-            let copied = restore.copy(source, false, (id, &NAME), world.now().wall).expect("memory does not fail");
+            let copied = restore.copy(source, false, id, &NAME, world.now().wall).expect("memory does not fail");
             assert_eq!(copied.damage, [], "an intact bucket is reported as damaged");
             unread.borrow_mut().insert(source.partition.partition, records(&copy, &restore, source.partition));
         }

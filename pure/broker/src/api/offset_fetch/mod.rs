@@ -38,7 +38,7 @@ pub(crate) fn start(shard: &mut Shard, request: Request, body: OffsetFetchReques
     let caller = Caller::of(shard, &request);
     for group in groups {
         let allowed = caller.may(shard, Operation::Describe, ResourceType::Group, &group.group_id).and(supported);
-        let (fetch, refused) = translate(shard, (&request, &caller), &group, requires_stable);
+        let (fetch, refused) = translate(shard, &request, &caller, &group, requires_stable);
         let refused = if allowed.is_ok() { refused } else { Vec::new() };
         shard_ops.push(
             Groups::shard_op(&shard.context, &group.group_id, Command::OffsetFetch(fetch)).where_allowed(allowed),
@@ -110,7 +110,8 @@ fn only_group(body: OffsetFetchRequest) -> OffsetFetchRequestGroup {
 /// The coordinator's command, and the results for topics that have an unknown id or that the client may not describe.
 fn translate(
     shard: &Shard,
-    (request, caller): (&Request, &Caller),
+    request: &Request,
+    caller: &Caller,
     group: &OffsetFetchRequestGroup,
     requires_stable: bool,
 ) -> (OffsetFetch, Vec<OffsetFetchResponseTopics>) {

@@ -60,7 +60,8 @@ pub(super) fn authorize(shard: &Shard, caller: &Caller, partition: TopicPartitio
 /// If the session is `closing`, its other records are released.
 pub(in crate::api) fn apply(
     shard: &Shard,
-    (caller, member): (&Caller, &Member),
+    caller: &Caller,
+    member: &Member,
     all: Acknowledgements,
     closing: Option<SessionId>,
 ) -> Applying {

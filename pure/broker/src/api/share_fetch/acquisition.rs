@@ -41,7 +41,7 @@ pub(super) struct PendingFetch {
 }
 
 impl PendingFetch {
-    pub fn new(response: Response, (caller, member): (Caller, Member), session: SessionView, wanted: Wanted) -> Self {
+    pub fn new(response: Response, caller: Caller, member: Member, session: SessionView, wanted: Wanted) -> Self {
         let SessionView { id: session, partitions } = session;
         let (unvisited, loading) = (Vec::new(), Vec::new());
         PendingFetch { response, caller, member, session, wanted, partitions, unvisited, loading, is_urgent: false }

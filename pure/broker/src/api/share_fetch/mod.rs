@@ -38,8 +38,8 @@ pub(crate) fn start(shard: &mut Shard, request: Request, body: ShareFetchRequest
         };
         shard.leave_share_session(&reader, &forgotten);
         let closing = (epoch == SessionUpdate::FINAL_EPOCH).then_some(session.id);
-        acknowledgements::apply(shard, (&caller, &reader), acknowledgements, closing).then(move |shard, results| {
-            let mut fetch = PendingFetch::new(response, (caller, reader), session, wanted);
+        acknowledgements::apply(shard, &caller, &reader, acknowledgements, closing).then(move |shard, results| {
+            let mut fetch = PendingFetch::new(response, caller, reader, session, wanted);
             fetch.response.set_acknowledged(results);
             fetch.attempt(shard)
         })

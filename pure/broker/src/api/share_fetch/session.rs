@@ -37,7 +37,7 @@ pub(in crate::api) fn authorize_member(
 /// Opens a session on this shard. Every shard then drops the member's previous session and reports how many it has.
 pub(super) fn open(shard: &mut Shard, request: &Request, member: Member, update: &SessionUpdate, then: Then) -> Step {
     let id = SessionId { shard: shard.context.me, number: shard.context.next_id() };
-    let session = match shard.shares.sessions.open(&member, (id, request.slot.connection), &update.added) {
+    let session = match shard.shares.sessions.open(&member, id, request.slot.connection, &update.added) {
         Ok(session) => session,
         Err(refused) => return then(shard, Err(refused)),
     };

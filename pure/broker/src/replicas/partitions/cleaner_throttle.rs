@@ -103,7 +103,8 @@ impl CleanerThrottle {
         &mut self,
         context: &Context,
         table: &mut Table,
-        (progress, bytes): (CleanProgress, u64),
+        progress: CleanProgress,
+        bytes: u64,
     ) -> Option<(TopicPartition, log::JobDone)> {
         let State::Running { partition, since, step_rate, memory } = std::mem::take(&mut self.state) else {
             unreachable!("a step was running")

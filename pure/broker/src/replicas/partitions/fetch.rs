@@ -91,7 +91,8 @@ impl Replicas {
         &mut self,
         context: &mut Context,
         partition: TopicPartition,
-        (read, id): (&Read, i32),
+        read: &Read,
+        id: i32,
         to: ReplyTo,
     ) -> Poll<Outcome> {
         let outcome = self.fetch(context, partition, read, to);

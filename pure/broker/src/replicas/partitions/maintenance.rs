@@ -144,8 +144,8 @@ impl Replicas {
         self.work.retention.plan_next(context);
     }
 
-    pub(crate) fn compaction_step_done(&mut self, context: &mut Context, step: (CleanProgress, u64)) {
-        if let Some((partition, done)) = self.work.cleaner.end_step(context, &mut self.table, step) {
+    pub(crate) fn compaction_step_done(&mut self, context: &mut Context, progress: CleanProgress, bytes: u64) {
+        if let Some((partition, done)) = self.work.cleaner.end_step(context, &mut self.table, progress, bytes) {
             self.partition_job_done(context, partition, done);
         }
         self.continue_compactions(context);

@@ -21,7 +21,7 @@ impl Replicas {
         to: ReplyTo,
     ) -> Poll<Outcome> {
         let Some(replica) = self.table.peek(partition) else { return super::not_leader() };
-        if let Some(fenced) = fence(context, (partition, replica), leader_epoch, is_closing) {
+        if let Some(fenced) = fence(context, partition, replica, leader_epoch, is_closing) {
             return Ready(fenced);
         }
         if records.is_empty() {
@@ -83,7 +83,8 @@ impl Replicas {
 /// Once a leader has accepted a closing request, it accepts no copied records.
 fn fence(
     context: &Context,
-    (partition, replica): (TopicPartition, &Replica),
+    partition: TopicPartition,
+    replica: &Replica,
     leader_epoch: LeaderEpoch,
     is_closing: bool,
 ) -> Option<Outcome> {
@@ -123,7 +124,8 @@ pub(super) fn refuse_write(context: &Context, partition: TopicPartition) -> Opti
 /// source, so it is acknowledged without being written.
 pub(super) fn skip_marker(
     context: &Context,
-    (partition, replica): (TopicPartition, &Replica),
+    partition: TopicPartition,
+    replica: &Replica,
     producer: ProducerId,
 ) -> Option<Outcome> {
     let (refused, log) = (refuse_write(context, partition)?, replica.log()?);

@@ -178,16 +178,16 @@ impl Replicas {
                 PartitionOp::ListOffset { spec, isolation, current_leader_epoch } => {
                     let found = self.admitted(partition).list_offset(spec, isolation, current_leader_epoch);
                     let listed = found.map_or_else(failed, Outcome::Listed);
-                    self.release_listed(context, (partition, spec, isolation), listed, to)
+                    self.release_listed(context, partition, spec, isolation, listed, to)
                 }
                 PartitionOp::ListSegmentOffsets { spec, isolation, count_max } => {
                     let offsets =
                         self.admitted(partition).list_segment_offsets(spec, isolation, count_max, context.now.wall);
                     let listed = offsets.map_or_else(failed, Outcome::SegmentOffsets);
-                    self.release_listed(context, (partition, spec, isolation), listed, to)
+                    self.release_listed(context, partition, spec, isolation, listed, to)
                 }
                 PartitionOp::Produce { records, acknowledge, claim } if claim != Claim::None => {
-                    self.produce_in_transaction(context, partition, (records, acknowledge, to), claim)
+                    self.produce_in_transaction(context, partition, records, acknowledge, to, claim)
                 }
                 PartitionOp::Produce { records, acknowledge, .. } => {
                     self.produce(context, partition, records, acknowledge, to)
@@ -198,18 +198,18 @@ impl Replicas {
                 PartitionOp::Fetch(read) => self.fetch(context, partition, &read, to),
                 PartitionOp::Warm(pieces) => fetch::warm(context, partition, pieces, to),
                 PartitionOp::FetchInSession { read, session } => {
-                    self.fetch_in_session(context, partition, (&read, session), to)
+                    self.fetch_in_session(context, partition, &read, session, to)
                 }
                 PartitionOp::Unsubscribe { session } => {
                     self.subscriptions.unsubscribe(partition, SessionId { shard: to.shard, id: session });
                     Ready(Outcome::Changed)
                 }
                 PartitionOp::DeleteRecords { before, upload_until } => {
-                    self.delete_records(context, partition, (before, upload_until), to)
+                    self.delete_records(context, partition, before, upload_until, to)
                 }
-                PartitionOp::Upload { end, until } => self.upload(context, partition, (end, until), to),
+                PartitionOp::Upload { end, until } => self.upload(context, partition, end, until, to),
                 PartitionOp::AwaitLogStart { offset, until } => {
-                    waiters::await_log_start(context, (partition, replica), offset, until, to)
+                    waiters::await_log_start(context, partition, replica, offset, until, to)
                 }
                 PartitionOp::Scrub(request) => {
                     Ready(self.repairs.scrub_outcome(context, &self.table, partition, request))

@@ -33,7 +33,7 @@ impl Replicas {
         let producer_count = |replica: &Replica| replica.log().map(log::Log::producer_count);
         let producers = producer_count(replica);
         let application = acknowledge.map(|acknowledge| acknowledge.application).unwrap_or_default();
-        let admitted = self.producer_memory.admit(context, (partition, application), replica, &records);
+        let admitted = self.producer_memory.admit(context, partition, application, replica, &records);
         let append = |room| Ok((replica.append_inspected(now, records, inspected, Origin::Client, acks)?, room));
         let (appended, room) = match admitted.and_then(append) {
             Ok(stored) => stored,
@@ -94,7 +94,9 @@ impl Replicas {
         &mut self,
         context: &mut Context,
         partition: TopicPartition,
-        (records, acknowledge, to): (Bytes, Option<Acknowledge>, ReplyTo),
+        records: Bytes,
+        acknowledge: Option<Acknowledge>,
+        to: ReplyTo,
         claim: Claim,
     ) -> Poll<Outcome> {
         // The append reports a malformed batch.
@@ -150,7 +152,7 @@ impl Replicas {
         if leader_epoch.is_some_and(|epoch| epoch < replica.leader_epoch()) {
             return super::not_leader();
         }
-        if let Some(skipped) = super::mirror::skip_marker(context, (partition, replica), producer.id) {
+        if let Some(skipped) = super::mirror::skip_marker(context, partition, replica, producer.id) {
             return Ready(skipped);
         }
         let end = EndTransaction { commit, coordinator_epoch: coordinator_epoch.0 };

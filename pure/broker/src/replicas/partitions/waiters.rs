@@ -89,7 +89,7 @@ impl Replicas {
             }
             Wait::DurableStart { partition, start, listed, until } => {
                 context.cancel_timer(until, Deadline::Waiter(waiter));
-                let outcome = self.hold_until_durable(context, (partition, start), (*listed, until), to);
+                let outcome = self.hold_until_durable(context, partition, start, *listed, until, to);
                 return context.reply(to, outcome);
             }
             Wait::Warm { .. }
@@ -109,7 +109,9 @@ impl Replicas {
     pub(super) fn release_listed(
         &mut self,
         context: &mut Context,
-        (partition, spec, isolation): (TopicPartition, OffsetSpec, Isolation),
+        partition: TopicPartition,
+        spec: OffsetSpec,
+        isolation: Isolation,
         listed: Outcome,
         to: ReplyTo,
     ) -> Poll<Outcome> {
@@ -122,7 +124,7 @@ impl Replicas {
             return Ready(listed);
         }
         let until = context.now.at.plus_ms(DURABLE_START_WAIT_MS);
-        self.hold_until_durable(context, (partition, start), (listed, until), to)
+        self.hold_until_durable(context, partition, start, listed, until, to)
     }
 
     /// Returns `listed` once a crash can no longer lower the log start offset below `start`. Reporting the checkpointed offset
@@ -130,8 +132,10 @@ impl Replicas {
     fn hold_until_durable(
         &mut self,
         context: &mut Context,
-        (partition, start): (TopicPartition, Offset),
-        (listed, until): (Outcome, Instant),
+        partition: TopicPartition,
+        start: Offset,
+        listed: Outcome,
+        until: Instant,
         to: ReplyTo,
     ) -> Poll<Outcome> {
         let leader = self.table.leader(partition);
@@ -220,7 +224,8 @@ impl Replicas {
 /// An eligible replica could lead without it. Any other outside the ISR adopts the leader's log start offset before it can join.
 pub(super) fn await_log_start(
     context: &mut Context,
-    (partition, replica): (TopicPartition, &replica::Replica),
+    partition: TopicPartition,
+    replica: &replica::Replica,
     offset: Offset,
     until: Instant,
     to: ReplyTo,

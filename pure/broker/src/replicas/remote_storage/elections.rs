@@ -26,10 +26,11 @@ impl RemoteStorage {
     pub fn note_election(
         &mut self,
         context: &Context,
-        local: (&Directories, &Table),
+        directories: &Directories,
+        table: &Table,
         partition: TopicPartition,
     ) -> bool {
-        let must_wait = self.must_catch_up(context, local, partition);
+        let must_wait = self.must_catch_up(context, directories, table, partition);
         if must_wait {
             self.elected.insert(partition);
             self.manager.wake(context.now, partition);
@@ -54,10 +55,10 @@ impl RemoteStorage {
     pub(super) fn must_catch_up(
         &self,
         context: &Context,
-        local: (&Directories, &Table),
+        directories: &Directories,
+        table: &Table,
         partition: TopicPartition,
     ) -> bool {
-        let (directories, table) = local;
         let state =
             context.image.partition(partition).filter(|it| self.is_active && it.leader == Some(context.node.id));
         let Some((state, replica)) = state.zip(table.peek(partition)) else { return false };

@@ -100,8 +100,9 @@ impl Replicas {
     /// `None` if nothing may be done for the partition at the moment.
     fn remote_role(&mut self, context: &mut Context, partition: TopicPartition) -> Option<Role> {
         let remote = self.remote.as_ref().filter(|_| !context.stopping && !self.table.is_held(partition))?;
-        let local = (&self.directories, &self.table);
-        if remote.elected.contains(&partition) && !remote.must_catch_up(context, local, partition) {
+        if remote.elected.contains(&partition)
+            && !remote.must_catch_up(context, &self.directories, &self.table, partition)
+        {
             self.take_role(context, partition);
         }
         let (remote, replica) = (self.remote.as_ref()?, self.table.peek(partition)?);

@@ -38,7 +38,7 @@ impl Replicas {
                 Err(wait) => wait,
             },
             &PartitionOp::ListOffset { spec: OffsetSpec::At(timestamp), isolation, current_leader_epoch } => match self
-                .offset_for_timestamp(context, partition, timestamp, (isolation, current_leader_epoch))
+                .offset_for_timestamp(context, partition, timestamp, isolation, current_leader_epoch)
             {
                 Ok(Some(listed)) => return Ready(Outcome::Listed(listed)),
                 Ok(None) if is_late => {
@@ -55,13 +55,14 @@ impl Replicas {
         if is_late {
             return Ready(self.give_up_download(partition, wait));
         }
-        self.await_remote(context, (partition, op), until, to)
+        self.await_remote(context, partition, op, until, to)
     }
 
     fn await_remote(
         &mut self,
         context: &mut Context,
-        (partition, op): (TopicPartition, PartitionOp),
+        partition: TopicPartition,
+        op: PartitionOp,
         until: Instant,
         to: ReplyTo,
     ) -> Poll<Outcome> {
@@ -75,7 +76,8 @@ impl Replicas {
         &mut self,
         context: &mut Context,
         partition: TopicPartition,
-        (before, upload_until): (Offset, Instant),
+        before: Offset,
+        upload_until: Instant,
         to: ReplyTo,
     ) -> Poll<Outcome> {
         let replica = self.table.replica(partition).expect("the caller has found it");
@@ -92,7 +94,8 @@ impl Replicas {
         {
             return self.await_remote(
                 context,
-                (partition, PartitionOp::DeleteRecords { before, upload_until }),
+                partition,
+                PartitionOp::DeleteRecords { before, upload_until },
                 upload_until,
                 to,
             );
@@ -119,7 +122,8 @@ impl Replicas {
         &mut self,
         context: &mut Context,
         partition: TopicPartition,
-        (end, until): (Option<Offset>, Instant),
+        end: Option<Offset>,
+        until: Instant,
         to: ReplyTo,
     ) -> Poll<Outcome> {
         let replica = self.table.peek(partition).expect("the caller has found it");
@@ -135,7 +139,7 @@ impl Replicas {
         if context.now.at >= until {
             return Ready(Outcome::refused(ErrorCode::REQUEST_TIMED_OUT, "timed out uploading to remote storage"));
         }
-        self.await_remote(context, (partition, PartitionOp::Upload { end: Some(offset), until }), until, to)
+        self.await_remote(context, partition, PartitionOp::Upload { end: Some(offset), until }, until, to)
     }
 
     fn give_up_download(&mut self, partition: TopicPartition, wait: remote::Wait) -> Outcome {
@@ -167,7 +171,8 @@ impl Replicas {
         context: &Context,
         partition: TopicPartition,
         timestamp: Timestamp,
-        (isolation, current_leader_epoch): (Isolation, LeaderEpoch),
+        isolation: Isolation,
+        current_leader_epoch: LeaderEpoch,
     ) -> Result<Option<ListedOffset>, Failure> {
         let gone = || Failure {
             code: ErrorCode::NOT_LEADER_OR_FOLLOWER,

@@ -309,7 +309,8 @@ impl Replicas {
     pub(crate) fn repair_stepped(
         &mut self,
         context: &mut Context,
-        (partition, id): (TopicPartition, u64),
+        partition: TopicPartition,
+        id: u64,
         stepped: Result<Stepped, log::Error>,
     ) {
         self.repairs.running -= 1;

@@ -45,7 +45,7 @@ impl Strays {
                 let partition = context.image.topic_by_name(topic).and_then(|topic| topic.partition(index));
                 let is_assigned = partition.is_some_and(|partition| partition.replicas.contains(&context.node.id));
                 let is_in_use = stray.is_none() && (is_assigned || topic == CLUSTER_METADATA);
-                if is_in_use || shard_of(context, directories, (directory, &name), index) != Some(context.me) {
+                if is_in_use || shard_of(context, directories, directory, &name, index) != Some(context.me) {
                     continue;
                 }
                 if stray.is_some() {
@@ -104,7 +104,8 @@ impl Strays {
 fn shard_of(
     context: &Context,
     directories: &Directories,
-    (directory, name): (usize, &str),
+    directory: usize,
+    name: &str,
     partition: PartitionIndex,
 ) -> Option<ShardId> {
     match directories.topic_id(directory, name).ok()? {

@@ -75,7 +75,7 @@ impl Strays {
         let path = directories.disk(directory).describe(&name);
         context
             .log(Level::Info, format!("deleting the stray replica {path}: the partition's replicas have its records"));
-        remove_replica_dir(context, directories, (directory, &name), partition);
+        remove_replica_dir(context, directories, directory, &name, partition);
         self.found.insert((directory, name), None);
         // Requested scrubs are not throttled, so this limits what they read on average.
         let rate = context.settings.unsigned(setting!(metadata::balancer::RATE));

@@ -186,7 +186,7 @@ impl Replication {
         copier.ready_at = now;
         copier.round_trip_us = (now.0 - sent_at.0).min(copier.round_trip_us.max(PIECE_US / 2) * 5 / 4);
         schedule_next_pieces(replicas, &response, sent_at..now);
-        self.take_response(context, replicas, (leader, RpcChannel::Copy), response.responses);
+        self.take_response(context, replicas, leader, RpcChannel::Copy, response.responses);
     }
 }
 

@@ -193,9 +193,9 @@ impl Replication {
         match message {
             _ if context.stopping => {}
             FetcherMessage::Changed { leader, is_following } => self.note_changed(leader, from, is_following),
-            FetcherMessage::Turn { leader, turn } => self.take_turn(context, replicas, (leader, from), turn),
+            FetcherMessage::Turn { leader, turn } => self.take_turn(context, replicas, leader, from, turn),
             FetcherMessage::Contribution { leader, contribution } => {
-                self.take_contribution(context, (leader, from), contribution)
+                self.take_contribution(context, leader, from, contribution)
             }
             FetcherMessage::Overdue => self.note_overdue(context.now.at),
         }

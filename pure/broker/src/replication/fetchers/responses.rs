@@ -26,7 +26,8 @@ impl Replication {
         &mut self,
         context: &mut Context,
         replicas: &mut Replicas,
-        (leader, channel): (NodeId, RpcChannel),
+        leader: NodeId,
+        channel: RpcChannel,
         result: Result<FetchResponse, RpcError>,
     ) {
         if let Err(error) = &result {
@@ -44,17 +45,18 @@ impl Replication {
         &mut self,
         context: &mut Context,
         replicas: &mut Replicas,
-        from: (NodeId, RpcChannel),
+        leader: NodeId,
+        channel: RpcChannel,
         topics: Vec<FetchableTopicResponse>,
     ) {
         for topic in topics {
             for data in topic.partitions {
                 let partition =
                     TopicPartition { topic: topic.topic_id, partition: PartitionIndex(data.partition_index) };
-                self.take_fetched(context, replicas, from, partition, data);
+                self.take_fetched(context, replicas, leader, channel, partition, data);
             }
         }
-        self.wake_fetchers.insert(from.0);
+        self.wake_fetchers.insert(leader);
     }
 
     /// Applies one partition of a response.
@@ -62,7 +64,8 @@ impl Replication {
         &mut self,
         context: &mut Context,
         replicas: &mut Replicas,
-        (leader, channel): (NodeId, RpcChannel),
+        leader: NodeId,
+        channel: RpcChannel,
         partition: TopicPartition,
         data: PartitionData,
     ) {

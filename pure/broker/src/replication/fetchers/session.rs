@@ -104,12 +104,7 @@ impl Replication {
         self.wake_sessions.insert(leader);
     }
 
-    pub(super) fn take_contribution(
-        &mut self,
-        context: &Context,
-        (leader, shard): (NodeId, ShardId),
-        part: Contribution,
-    ) {
+    pub(super) fn take_contribution(&mut self, context: &Context, leader: NodeId, shard: ShardId, part: Contribution) {
         let session = self.sessions.get_mut(&leader).expect("a session outlasts the turns that it gives");
         session.add(part, shard, context.me);
         let Phase::Collecting { missing } = &mut session.phase else { unreachable!("each turn has one contribution") };

@@ -66,14 +66,15 @@ impl Replication {
         &mut self,
         context: &mut Context,
         replicas: &mut Replicas,
-        (leader, host): (NodeId, ShardId),
+        leader: NodeId,
+        host: ShardId,
         Turn { fetched, terms }: Turn,
     ) {
         let contribution = match self.fetchers.get_mut(&leader) {
             Some(fetcher) if fetcher.host == host => {
                 fetcher.progress = Progress::HasTurn(terms);
                 fetcher.sharing.count(&fetched, terms.should_divide);
-                return self.take_response(context, replicas, (leader, RpcChannel::Replica), fetched);
+                return self.take_response(context, replicas, leader, RpcChannel::Replica, fetched);
             }
             Some(fetcher) if fetcher.handover.target() == Some(host) => {
                 fetcher.handover = Handover::Ready(host);

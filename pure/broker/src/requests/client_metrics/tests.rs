@@ -120,7 +120,7 @@ fn any_message_round_trips_with_unknown_fields_and_fails_when_it_is_cut() {
 }
 
 /// Pushes `series` series at `second`, and returns how many each client has.
-fn push(store: &mut PushedMetrics, second: u64, (principal, id): (&str, u8), series: usize) -> Vec<usize> {
+fn push(store: &mut PushedMetrics, second: u64, principal: &str, id: u8, series: usize) -> Vec<usize> {
     let data: Vec<u8> = (0..series).flat_map(|name| gauge(&name.to_string(), 1.0, &[])).collect();
     let (client, now) =
         (Client { instance_id: Uuid([id; 16]), ..Client::default() }, Instant(0).plus_ms(second * 1000));
@@ -137,26 +137,26 @@ fn push(store: &mut PushedMetrics, second: u64, (principal, id): (&str, u8), ser
 fn a_full_store_keeps_its_clients_until_they_are_gone() {
     let room = Size { series: 5, bytes: 1 << 20 };
     let store = &mut PushedMetrics::with_room(room);
-    assert_eq!(push(store, 0, ("alice", 1), 3), [3]);
-    assert_eq!(push(store, 0, ("bob", 1), 3), [3, 2]);
-    assert_eq!(push(store, 0, ("bob", 2), 3), [3, 2]);
-    assert_eq!(push(store, 89, ("alice", 1), 3), [3, 2]);
-    assert_eq!(push(store, 90, ("bob", 2), 1), [3, 1]);
+    assert_eq!(push(store, 0, "alice", 1, 3), [3]);
+    assert_eq!(push(store, 0, "bob", 1, 3), [3, 2]);
+    assert_eq!(push(store, 0, "bob", 2, 3), [3, 2]);
+    assert_eq!(push(store, 89, "alice", 1, 3), [3, 2]);
+    assert_eq!(push(store, 90, "bob", 2, 1), [3, 1]);
     assert_eq!(store.dropped(), 4);
-    assert_eq!((push(store, 500, ("bob", 2), 0), store.free), (vec![], room));
-    assert_eq!(push(&mut PushedMetrics::with_room(Size { series: 5, bytes: 700 }), 0, ("alice", 1), 3), [2]);
+    assert_eq!((push(store, 500, "bob", 2, 0), store.free), (vec![], room));
+    assert_eq!(push(&mut PushedMetrics::with_room(Size { series: 5, bytes: 700 }), 0, "alice", 1, 3), [2]);
 }
 
 #[test]
 fn a_principal_that_fills_the_store_yields_to_another_until_they_are_even() {
     let room = Size { series: 8, bytes: 1 << 20 };
     let store = &mut PushedMetrics::with_room(room);
-    let mut round = |second, principal| (1..=5).map(|id| push(store, second, (principal, id), 2)).last();
+    let mut round = |second, principal| (1..=5).map(|id| push(store, second, principal, id, 2)).last();
     assert_eq!(round(0, "alice"), Some(vec![2; 4]));
     for (second, principal) in [(1, "bob"), (2, "alice"), (3, "bob"), (4, "alice")] {
         assert_eq!(round(second, principal), Some(vec![2; 4]));
     }
     let clients = Vec::from_iter(store.clients.keys().map(|(principal, id)| (principal.as_str(), id.0[0])));
     assert_eq!(clients, [("alice", 3), ("alice", 4), ("bob", 1), ("bob", 2)]);
-    assert_eq!((push(store, 500, ("bob", 2), 0), store.free, store.used.len()), (vec![], room, 0));
+    assert_eq!((push(store, 500, "bob", 2, 0), store.free, store.used.len()), (vec![], room, 0));
 }

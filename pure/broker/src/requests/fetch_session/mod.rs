@@ -171,7 +171,8 @@ impl Sessions {
     pub fn new(
         shard: ShardId,
         slots_max: usize,
-        (budget, shards): (Arc<Budget>, usize),
+        budget: Arc<Budget>,
+        shards: usize,
         follower_bytes: Arc<AtomicUsize>,
     ) -> Sessions {
         Sessions {

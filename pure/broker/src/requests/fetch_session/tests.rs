@@ -44,8 +44,7 @@ fn id_key(partition: i32) -> PartKey {
 
 /// A session with partitions 1 and 2, whose first incremental fetch has begun to read both.
 fn reading() -> (Sessions, i32) {
-    let (mut sessions, mut rng) =
-        (Sessions::new(ShardId(0), 1, (Budget::new(1 << 31), 1), Arc::default()), Rng::new(1));
+    let (mut sessions, mut rng) = (Sessions::new(ShardId(0), 1, Budget::new(1 << 31), 1, Arc::default()), Rng::new(1));
     let parts = vec![(id_key(1), wanted(0)), (id_key(2), wanted(0))];
     let first = SessionRequest { uses_ids: true, parts, ..request(0, 0, &[], &[]) };
     let id = sessions.open(Instant(0), &mut rng, first).expect("a new session").id;
@@ -79,8 +78,7 @@ fn offsets(sessions: &mut Sessions, id: i32) -> Vec<(i32, i64)> {
 
 #[test]
 fn a_request_counts_once_for_each_partition_that_it_covers() {
-    let (mut sessions, mut rng) =
-        (Sessions::new(ShardId(3), 1, (Budget::new(1 << 31), 1), Arc::default()), Rng::new(1));
+    let (mut sessions, mut rng) = (Sessions::new(ShardId(3), 1, Budget::new(1 << 31), 1, Arc::default()), Rng::new(1));
     let mut fetch = |at_ms, request, collects| {
         let id = sessions.open(Instant(0).plus_ms(at_ms), &mut rng, request).expect("a valid request").id;
         if collects {
@@ -103,7 +101,7 @@ fn a_request_counts_once_for_each_partition_that_it_covers() {
 #[test]
 fn a_session_remembers_changes_and_forgets() {
     let (mut sessions, mut rng, now) =
-        (Sessions::new(ShardId(3), 2, (Budget::new(1 << 31), 1), Arc::default()), Rng::new(1), Instant(0));
+        (Sessions::new(ShardId(3), 2, Budget::new(1 << 31), 1, Arc::default()), Rng::new(1), Instant(0));
     let opened = sessions.open(now, &mut rng, request(0, 0, &[(0, 0), (1, 0), (2, 0)], &[])).expect("a new session");
     assert!(opened.id & 0xff == 3 && opened.listing.is_some());
     let next = sessions.open(now, &mut rng, request(opened.id, 1, &[(1, 7), (2, 1)], &[2])).expect("the next epoch");
@@ -122,8 +120,7 @@ fn a_session_remembers_changes_and_forgets() {
 
 #[test]
 fn a_session_that_forgets_its_last_partition_is_closed() {
-    let (mut sessions, mut rng) =
-        (Sessions::new(ShardId(0), 2, (Budget::new(1 << 31), 1), Arc::default()), Rng::new(1));
+    let (mut sessions, mut rng) = (Sessions::new(ShardId(0), 2, Budget::new(1 << 31), 1, Arc::default()), Rng::new(1));
     let id = sessions.open(Instant(0), &mut rng, request(0, 0, &[(0, 0)], &[])).expect("a new session").id;
     let emptied = sessions.open(Instant(0), &mut rng, request(id, 1, &[], &[0]));
     assert_eq!((emptied, sessions.count()), (Ok(Opened { id: -1, listing: Some(Vec::new()) }), 0));
@@ -131,8 +128,7 @@ fn a_session_that_forgets_its_last_partition_is_closed() {
 
 #[test]
 fn only_changed_partitions_are_sent() {
-    let (mut sessions, mut rng) =
-        (Sessions::new(ShardId(0), 2, (Budget::new(1 << 31), 1), Arc::default()), Rng::new(1));
+    let (mut sessions, mut rng) = (Sessions::new(ShardId(0), 2, Budget::new(1 << 31), 1, Arc::default()), Rng::new(1));
     let id = sessions.open(Instant(0), &mut rng, request(0, 0, &[(0, 0)], &[])).expect("a new session").id;
     let response = NOTHING_LEFT;
     assert!(sessions.of(id).record_sent(&key(0), response));
@@ -144,8 +140,7 @@ fn only_changed_partitions_are_sent() {
 
 #[test]
 fn only_stale_partitions_are_read() {
-    let (mut sessions, mut rng) =
-        (Sessions::new(ShardId(0), 2, (Budget::new(1 << 31), 1), Arc::default()), Rng::new(1));
+    let (mut sessions, mut rng) = (Sessions::new(ShardId(0), 2, Budget::new(1 << 31), 1, Arc::default()), Rng::new(1));
     let parts = (0..3).map(|partition| (id_key(partition), wanted(0))).collect();
     let request = SessionRequest {
         connection: CONNECTION,
@@ -255,8 +250,7 @@ fn forgotten_partitions_and_those_of_an_evicted_session_are_released() {
 
 #[test]
 fn a_full_cache_keeps_what_is_in_use() {
-    let (mut sessions, mut rng) =
-        (Sessions::new(ShardId(0), 1, (Budget::new(1 << 31), 1), Arc::default()), Rng::new(1));
+    let (mut sessions, mut rng) = (Sessions::new(ShardId(0), 1, Budget::new(1 << 31), 1, Arc::default()), Rng::new(1));
     let first = sessions.open(Instant(0), &mut rng, request(0, 0, &[(0, 0)], &[])).expect("a new session").id;
     assert_eq!(sessions.open(Instant(0), &mut rng, request(0, 0, &[(0, 0)], &[])).expect("no session").id, -1);
     let later = Instant(0).plus_ms(EVICT_AFTER_MS);
@@ -272,8 +266,7 @@ fn a_full_cache_keeps_what_is_in_use() {
 
 #[test]
 fn a_fetch_without_a_session_reads_what_differs_from_the_last_one() {
-    let (mut sessions, mut rng) =
-        (Sessions::new(ShardId(0), 0, (Budget::new(1 << 31), 1), Arc::default()), Rng::new(1));
+    let (mut sessions, mut rng) = (Sessions::new(ShardId(0), 0, Budget::new(1 << 31), 1, Arc::default()), Rng::new(1));
     let mut last: BTreeMap<i32, i64> = BTreeMap::new();
     for _ in 0..2000 {
         let mut draw = |bound| i32::try_from(rng.below(bound)).expect("it is small");
@@ -300,7 +293,7 @@ fn a_fetch_without_a_session_reads_what_differs_from_the_last_one() {
 #[test]
 fn an_implicit_session_ends_when_it_is_idle_or_memory_is_short_and_no_client_can_name_it() {
     let budget = Budget::new(1 << 31);
-    let (mut sessions, mut rng) = (Sessions::new(ShardId(0), 1, (budget.clone(), 1), Arc::default()), Rng::new(1));
+    let (mut sessions, mut rng) = (Sessions::new(ShardId(0), 1, budget.clone(), 1, Arc::default()), Rng::new(1));
     let id = sessions.open(Instant(0), &mut rng, request(0, -1, &[(0, 0)], &[])).expect("no session").id;
     assert_eq!(
         sessions.open(Instant(0), &mut rng, request(id, 1, &[], &[])),
@@ -321,8 +314,7 @@ fn an_implicit_session_ends_when_it_is_idle_or_memory_is_short_and_no_client_can
 #[test]
 fn the_sessions_of_followers_share_their_memory_across_shards() {
     let (budget, total, rng) = (Budget::with_limits(0, |_| 3 << 20), Arc::<AtomicUsize>::default(), &mut Rng::new(1));
-    let [mut first, mut second] =
-        [1, 2].map(|id| Sessions::new(ShardId(id), 1000, (budget.clone(), 64), total.clone()));
+    let [mut first, mut second] = [1, 2].map(|id| Sessions::new(ShardId(id), 1000, budget.clone(), 64, total.clone()));
     let parts =
         Vec::from_iter((0..).map(|index| (index, 0)).take(budget.max(Pool::Replication) / 3 / entry_bytes(&key(0))));
     let mut open = |sessions: &mut Sessions| {

@@ -139,7 +139,7 @@ impl Quotas {
 
     /// Records a new connection from an address. Above the quota it is not counted, and the result is the delay in
     /// microseconds before it is closed.
-    pub fn connect(&mut self, limits: &Limits, now: Instant, (ip, host): (IpAddr, &str)) -> u64 {
+    pub fn connect(&mut self, limits: &Limits, now: Instant, ip: IpAddr, host: &str) -> u64 {
         let written = ip.to_canonical().to_string();
         let Some(rate) = limits.connections(&[&written, host]) else { return 0 };
         let account = Account { rate, key: key(Limit::Connections, Some(host), None) };

@@ -118,7 +118,7 @@ fn the_connection_rate_is_limited_per_address() {
     let mut world = World::new("ip", Limit::Connections, 1.0);
     let connect = |world: &mut World, last: u8| {
         let ip = IpAddr::from([10, 0, 0, last]);
-        world.shards[usize::from(last % 2)].connect(&world.limits, world.now, (ip, &ip.to_string())) / 1000
+        world.shards[usize::from(last % 2)].connect(&world.limits, world.now, ip, &ip.to_string()) / 1000
     };
     for _ in 0..10 {
         assert_eq!([connect(&mut world, 7), connect(&mut world, 8)], [0, 0]);

@@ -72,7 +72,7 @@ impl Throttler<'_> {
         let (node, limits, now) = (&self.context.node, self.context.image.quotas(), self.context.now.at);
         let of_address = match limits.is_empty() {
             true => 0,
-            false => self.quotas.connect(limits, now, (peer.address.ip(), &peer.requester.host)),
+            false => self.quotas.connect(limits, now, peer.address.ip(), &peer.requester.host),
         };
         let rate = self.context.settings.get(setting!("max.connection.creation.rate"));
         let is_between_brokers = node.listeners.len() > 1

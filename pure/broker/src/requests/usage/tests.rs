@@ -3,7 +3,7 @@ use super::*;
 use std::net::Ipv4Addr;
 
 /// One connection of this client, which has closed.
-fn visit(ledger: &mut Ledger, (user, client_id): (&str, &str), counter: Counter, amount: u64) {
+fn visit(ledger: &mut Ledger, user: &str, client_id: &str, counter: Counter, amount: u64) {
     let mut meter = Meter::new(Instant(0));
     meter.set_client_id(client_id);
     meter.counts[counter] += amount;
@@ -20,12 +20,12 @@ fn made_up_client_ids_displace_no_heavy_client_and_show_under_their_user() {
     for (shards, names) in [(2, 2_000), (16, 2_000), (16, 20_000), (64, 2_000)] {
         let mut ledger = Ledger::new(Instant(0), shards);
         // Each is heavy in another counter, and the last only arrives in small parts.
-        visit(&mut ledger, ("shop", "orders"), Counter::BytesIn, 1 << 30);
-        visit(&mut ledger, ("shop", "stalled"), Counter::EvictedConnections, 1);
+        visit(&mut ledger, "shop", "orders", Counter::BytesIn, 1 << 30);
+        visit(&mut ledger, "shop", "stalled", Counter::EvictedConnections, 1);
         for number in 0..names {
-            visit(&mut ledger, ("lambda", &format!("function-{number}")), Counter::ProducerIds, 1);
+            visit(&mut ledger, "lambda", &format!("function-{number}"), Counter::ProducerIds, 1);
             if number % 3 == 0 {
-                visit(&mut ledger, ("shop", "cron"), Counter::Requests, 1);
+                visit(&mut ledger, "shop", "cron", Counter::Requests, 1);
             }
         }
         let report = ledger.report(Instant(0), Window::Short);
@@ -43,7 +43,7 @@ fn made_up_client_ids_displace_no_heavy_client_and_show_under_their_user() {
 #[test]
 fn a_row_is_bounded_in_bytes() {
     let (mut ledger, long) = (Ledger::new(Instant(0), 1), "€".repeat(10_000));
-    visit(&mut ledger, (&long, &long), Counter::Requests, 1);
+    visit(&mut ledger, &long, &long, Counter::Requests, 1);
     let report = ledger.report(Instant(0), Window::Short);
     let (_, _, Origin([Some(user), Some(client_id), _]), _) = &report.rows[0] else { panic!("{report:?}") };
     assert_eq!([user.as_str(), client_id.as_str()], [&*format!("{}…", "€".repeat(NAME_BYTES_MAX / 3)); 2]);
@@ -55,7 +55,7 @@ fn a_row_is_bounded_in_bytes() {
 fn usage_leaves_each_window_after_two_periods() {
     let check = |steps_ms: &[u64]| {
         let (mut ledger, mut now) = (Ledger::new(Instant(77), 1), Instant(77));
-        visit(&mut ledger, ("shop", "orders"), Counter::Requests, 9);
+        visit(&mut ledger, "shop", "orders", Counter::Requests, 9);
         for step_ms in steps_ms {
             now = now.plus_ms(*step_ms);
             if ledger.has_period_ended(now) {

@@ -122,7 +122,7 @@ impl Brokers {
 
     /// `alter_configs` on broker 1.
     pub fn try_alter(&mut self, kind: ResourceKind, resource: &str, configs: &[(&str, &str)]) -> Result<(), String> {
-        alter_configs(self, 1, (kind, resource), configs)
+        alter_configs(self, 1, kind, resource, configs)
     }
 
     /// The text of a health issue, which must not make the broker unready. Empty if there is none.

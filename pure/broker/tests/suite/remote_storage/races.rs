@@ -117,7 +117,7 @@ fn undelete(bucket: &Arc<Changing>) -> Vec<i64> {
     let (restore, id) = (open(bucket), TopicId::random(&mut Rng::new(77)));
     let topic = restore.stored_topics().unwrap().remove(0);
     let source = restore.stored_partitions(&topic).unwrap().remove(0);
-    assert_eq!(restore.copy(&source, true, (id, &topic.name), Timestamp(1)).unwrap().damage, []);
+    assert_eq!(restore.copy(&source, true, id, &topic.name, Timestamp(1)).unwrap().damage, []);
     let keys = PartitionKeys::new(&restore.cluster_id, TopicPartition { topic: id, ..source.partition });
     let (manifest, mut offsets) = (View::read(&bucket.memory, &keys).unwrap().manifest, Vec::new());
     remote::offline::read_committed(&bucket.memory, &keys, &manifest, &mut |header, _| {

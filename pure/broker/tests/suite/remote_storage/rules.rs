@@ -46,7 +46,7 @@ fn a_default_local_retention_must_not_exceed_the_total() {
             ("log.local.retention.ms", "-1"),
             ("log.local.retention.bytes", "101"),
         ] {
-            let error = alter_configs(&mut brokers, node, (Broker, resource), &[config]).unwrap_err();
+            let error = alter_configs(&mut brokers, node, Broker, resource, &[config]).unwrap_err();
             assert!(
                 error.starts_with("INVALID_REQUEST") && error.contains("must not exceed log.retention."),
                 "{error}"
@@ -61,7 +61,7 @@ fn a_default_local_retention_must_not_exceed_the_total() {
 fn a_default_local_retention_must_fit_the_broker_and_not_a_dedicated_controller() {
     let own = [(1, "process.roles", "controller"), (2, "log.retention.hours", "1000")];
     let mut brokers = Brokers::start_with(2, 1, 1, &[URL], &own);
-    let mut alter = |ms| alter_configs(&mut brokers, 2, (Broker, ""), &[("log.local.retention.ms", ms)]);
+    let mut alter = |ms| alter_configs(&mut brokers, 2, Broker, "", &[("log.local.retention.ms", ms)]);
     assert!(alter("3600000001").unwrap_err().contains("must not exceed log.retention.ms=3600000000"));
     alter("3600000000").unwrap();
 }
@@ -69,7 +69,7 @@ fn a_default_local_retention_must_fit_the_broker_and_not_a_dedicated_controller(
 #[test]
 fn a_dedicated_controller_checks_the_defaults_that_no_broker_has_forwarded() {
     let mut brokers = Brokers::start_with(2, 1, 1, &[], &[(1, "process.roles", "controller")]);
-    let refused = alter_configs(&mut brokers, 1, (Broker, ""), &[("max.connections.per.ip", "0")]).unwrap_err();
+    let refused = alter_configs(&mut brokers, 1, Broker, "", &[("max.connections.per.ip", "0")]).unwrap_err();
     assert!(refused.contains("max.connections.per.ip.overrides"), "{refused}");
 }
 

@@ -22,7 +22,7 @@ fn undelete(brokers: &mut Brokers, with_removed: bool) {
     let [topic] = &restore.stored_topics().unwrap()[..] else { panic!("it has one topic") };
     assert!(matches!(topic.state, TopicState::Deleted { .. }) && topic.replication_factor == Some(1), "{topic:?}");
     let partitions = restore.stored_partitions(topic).unwrap();
-    assert_eq!(restore.copy(&partitions[0], with_removed, (id, &topic.name), brokers.now.wall).unwrap().damage, []);
+    assert_eq!(restore.copy(&partitions[0], with_removed, id, &topic.name, brokers.now.wall).unwrap().damage, []);
     let (configs, id) = (topic.copy_configs(&partitions, with_removed), id.to_string());
     let configs =
         Vec::from_iter(configs.iter().map(|(name, value)| (&**name, &**value)).chain([(REMOTE_TOPIC_ID, &*id)]));
@@ -172,7 +172,7 @@ fn the_oldest_removed_segment_is_damaged_unless_it_was_purged() {
         let ((restore, _), id) = (plan_at(brokers, None), TopicId::random(&mut Rng::new(77)));
         let topic = restore.stored_topics().unwrap().remove(0);
         let source = restore.stored_partitions(&topic).unwrap().remove(0);
-        let copied = restore.copy(&source, true, (id, &topic.name), brokers.now.wall).unwrap();
+        let copied = restore.copy(&source, true, id, &topic.name, brokers.now.wall).unwrap();
         let (offsets, damage) = (copied.uploaded.start..copied.uploaded.end, copied.damage);
         restore.discard_copy(id).unwrap();
         (offsets.start.0, damage.len())
@@ -275,7 +275,7 @@ fn a_copy_that_no_backup_knows_is_told_apart_from_its_source() {
     let (restore, _) = plan_at(brokers.offload(3).delete_topic().offload(0), None);
     let (topic, id) = (restore.stored_topics().unwrap().remove(0), TopicId::random(&mut Rng::new(77)));
     let source = restore.stored_partitions(&topic).unwrap().remove(0);
-    restore.copy(&source, false, (id, &topic.name), brokers.now.wall).unwrap();
+    restore.copy(&source, false, id, &topic.name, brokers.now.wall).unwrap();
     let mut copies = restore.stored_topics().unwrap();
     copies.retain(|it| restore.is_unknown_copy(it).unwrap());
     assert_eq!(Vec::from_iter(copies.iter().map(|it| it.id)), [id]);

@@ -20,7 +20,7 @@ fn start() -> Cluster {
 }
 
 fn compact(mut cluster: Cluster) -> Cluster {
-    alter_configs(&mut cluster, 1, (Topic, "t"), &[("cleanup.policy", "compact")]).expect("it is valid");
+    alter_configs(&mut cluster, 1, Topic, "t", &[("cleanup.policy", "compact")]).expect("it is valid");
     cluster.sleep_ms(70_000);
     cluster
 }
@@ -119,10 +119,9 @@ fn undetected_damage_on_the_leader_does_not_stall_a_copy() {
 fn an_unfinished_copy_does_not_win_an_election() {
     let mut cluster = compact(start());
     let (followers, leader) = (cluster.followers(), cluster.leader());
-    alter_configs(&mut cluster, 1, (Topic, "t"), &[("leader.replication.throttled.replicas", "*")])
-        .expect("it is valid");
+    alter_configs(&mut cluster, 1, Topic, "t", &[("leader.replication.throttled.replicas", "*")]).expect("it is valid");
     let (broker, rate) = (leader.to_string(), [("leader.replication.throttled.rate", "1000")]);
-    alter_configs(&mut cluster, leader, (Broker, &broker), &rate).expect("it is valid");
+    alter_configs(&mut cluster, leader, Broker, &broker, &rate).expect("it is valid");
     for node in followers {
         lose_segments(&mut cluster, node);
         cluster.start_all(&[node]);
@@ -153,7 +152,7 @@ fn compact_on_one(update: i64) -> Cluster {
     }
     for node in [1, 2] {
         let lag = [("log.cleaner.min.compaction.lag.ms", "86400000")];
-        alter_configs(&mut cluster, node, (Broker, &node.to_string()), &lag).expect("it is valid");
+        alter_configs(&mut cluster, node, Broker, &node.to_string(), &lag).expect("it is valid");
     }
     let cluster = compact(cluster);
     assert_eq!([1, 3].map(|node| offsets(&cluster, node).len()), [25, 24]);
@@ -189,7 +188,7 @@ fn a_repair_corrects_an_epoch_that_a_copy_has_started_within_a_gap() {
         keys.iter().for_each(|key| assert!(produce_record(cluster, leader, "t", 0, (Some(key), Some(&value))).is_ok()));
     };
     let lag = [("log.cleaner.min.compaction.lag.ms", "9000000000000")];
-    alter_configs(&mut cluster, 1, (Broker, "1"), &lag).expect("it is valid");
+    alter_configs(&mut cluster, 1, Broker, "1", &lag).expect("it is valid");
     reassign(&mut cluster, "t", &[2, 1]);
     write(&mut cluster, &["first", "a", "a", "a", "a"]);
     for node in [2, 1] {
@@ -228,8 +227,8 @@ fn a_log_that_ends_within_a_gap_of_a_longer_one_does_not_win_an_election() {
                 .for_each(|key| assert!(produce_record(cluster, leader, "t", 0, (Some(key), Some(&value))).is_ok()));
         };
         let lag = [("log.cleaner.min.compaction.lag.ms", "9000000000000")];
-        alter_configs(&mut cluster, 1, (Broker, "1"), &lag).expect("it is valid");
-        alter_configs(&mut cluster, 1, (Topic, "t"), &[("cleanup.policy", "compact")]).expect("it is valid");
+        alter_configs(&mut cluster, 1, Broker, "1", &lag).expect("it is valid");
+        alter_configs(&mut cluster, 1, Topic, "t", &[("cleanup.policy", "compact")]).expect("it is valid");
         write(&mut cluster, &["first"]);
         cluster.sleep_ms(6000);
         let outdated = NODES.map(|node| cluster.checkpoints(node));

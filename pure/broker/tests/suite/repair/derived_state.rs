@@ -108,7 +108,7 @@ fn check_damaged_coordinator(flip: fn(u64) -> (u64, u8)) {
         panic!("three replicas")
     };
     let configs = [("internal.segment.bytes", "300"), ("min.compaction.lag.ms", "3600000")];
-    alter_configs(&mut brokers, 1, (Topic, OFFSETS), &configs).expect("they are valid");
+    alter_configs(&mut brokers, 1, Topic, OFFSETS, &configs).expect("they are valid");
     brokers.sleep_ms(1000);
     for committed_offset in 1..=5 {
         let partitions = vec![message!(offset_commit_request::OffsetCommitRequestPartition { committed_offset })];

@@ -245,7 +245,7 @@ fn a_replica_with_a_lost_write_repairs_the_others() {
 #[test]
 fn compaction_finds_a_lost_write() {
     let mut cluster = with_lost_write(5, false);
-    alter_configs(&mut cluster, 1, (Topic, "t"), &[("cleanup.policy", "compact")]).expect("it is valid");
+    alter_configs(&mut cluster, 1, Topic, "t", &[("cleanup.policy", "compact")]).expect("it is valid");
     cluster.sleep_ms(70_000);
     assert_eq!(cluster.repairs(2).findings, 1);
 }

@@ -35,7 +35,7 @@ fn start(layout: Layout) -> Brokers {
     }
     brokers.restart(1, &[0]);
     brokers.sleep_ms(1000);
-    alter_configs(&mut brokers, 1, (ResourceKind::Topic, "t"), &[("retention.ms", "-1")]).expect("the config is valid");
+    alter_configs(&mut brokers, 1, ResourceKind::Topic, "t", &[("retention.ms", "-1")]).expect("the config is valid");
     brokers
 }
 

@@ -112,7 +112,7 @@ fn all_nodes_can_fail_before_or_after_the_checkpoint_of_retention() {
             if !is_checkpointed {
                 cluster.hold_checkpoints();
             }
-            alter_configs(&mut cluster, 1, (Topic, "t"), &[("cleanup.policy", policy), limit]).expect("it is valid");
+            alter_configs(&mut cluster, 1, Topic, "t", &[("cleanup.policy", policy), limit]).expect("it is valid");
             cluster.sleep_ms(5000);
             let is_deleted = NODES.map(|node| !cluster.disk(node).exists("t-0/00000000000000000000.log"));
             cluster.kill_all();

@@ -50,16 +50,16 @@ fn the_partitions_of_all_shards_share_the_rate() {
 #[test]
 fn a_higher_rate_applies_to_a_compaction_in_progress() {
     let mut fixture = rewriting(&COMPACTED[..1]);
-    fixture.alter(ResourceKind::Broker, "", (RATE, "1"));
+    fixture.alter(ResourceKind::Broker, "", RATE, "1");
     assert_eq!(batches(fixture.wait(20_000), "t-0/"), 6);
-    fixture.alter(ResourceKind::Broker, "", (RATE, "1e300"));
+    fixture.alter(ResourceKind::Broker, "", RATE, "1e300");
     assert_eq!(batches(fixture.wait(1500), "t-0/"), 2);
 }
 
 #[test]
 fn retention_waits_for_the_compaction() {
     let mut fixture = rewriting(&[("log.cleanup.policy", "compact,delete")]);
-    fixture.alter(ResourceKind::Topic, "t", ("retention.ms", "1"));
+    fixture.alter(ResourceKind::Topic, "t", "retention.ms", "1");
     assert_eq!(batches(fixture.wait(2000), "t-0/"), 6);
     assert_eq!(batches(fixture.wait(10_000), "t-0/"), 0);
 }
@@ -67,16 +67,16 @@ fn retention_waits_for_the_compaction() {
 #[test]
 fn retention_does_not_wait_for_the_next_step_of_a_cancelled_compaction() {
     let mut fixture = rewriting(&[("log.cleanup.policy", "compact,delete")]);
-    fixture.alter(ResourceKind::Broker, "", (RATE, "1"));
-    fixture.wait(3000).alter(ResourceKind::Topic, "t", ("cleanup.policy", "delete"));
-    fixture.alter(ResourceKind::Topic, "t", ("retention.ms", "1"));
+    fixture.alter(ResourceKind::Broker, "", RATE, "1");
+    fixture.wait(3000).alter(ResourceKind::Topic, "t", "cleanup.policy", "delete");
+    fixture.alter(ResourceKind::Topic, "t", "retention.ms", "1");
     assert_eq!(batches(fixture.wait(10_000), "t-0/"), 0);
 }
 
 #[test]
 fn a_compaction_whose_segments_are_deleted_removes_its_output() {
     let mut fixture = rewriting(&COMPACTED[..1]);
-    fixture.alter(ResourceKind::Topic, "t", ("cleanup.policy", "compact,delete"));
+    fixture.alter(ResourceKind::Topic, "t", "cleanup.policy", "compact,delete");
     let partitions = vec![message!(delete_records_request::DeleteRecordsPartition { offset: 5 })];
     let topics = vec![message!(delete_records_request::DeleteRecordsTopic { name: "t".into(), partitions })];
     let response = fixture.exchange(1, 2, &message!(DeleteRecordsRequest { topics, timeout_ms: 1000 }));
@@ -102,6 +102,6 @@ fn neither_a_restart_nor_a_deletion_waits_for_the_compaction() {
 
 #[test]
 fn the_rate_must_be_a_number() {
-    let refusal = alter_configs(&mut Fixture::start(1, &[]), 1, (ResourceKind::Broker, ""), &[(RATE, "NaN")]);
+    let refusal = alter_configs(&mut Fixture::start(1, &[]), 1, ResourceKind::Broker, "", &[(RATE, "NaN")]);
     assert!(refusal.as_ref().is_err_and(|why| why.contains("Value must be a number")), "{refusal:?}");
 }

@@ -63,7 +63,7 @@ impl Fixture {
         fixture
     }
 
-    pub fn alter(&mut self, kind: ResourceKind, resource: &str, (name, value): (&str, &str)) {
+    pub fn alter(&mut self, kind: ResourceKind, resource: &str, name: &str, value: &str) {
         let (name, value) = (name.into(), Some(value.into()));
         let resources = vec![message!(incremental_alter_configs_request::AlterConfigsResource {
             resource_type: kind.code(),

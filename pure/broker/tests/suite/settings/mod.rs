@@ -90,16 +90,16 @@ impl Case {
         let all: Vec<_> = pairs(self.given).map(|pair| (scopes(pair.0)[0], pair)).chain(tried).collect();
         let file = all.iter().filter(|(scope, _)| *scope == Scope::File).map(|(_, pair)| *pair);
         let mut fixture = Fixture::start(self.brokers, &file.collect::<Vec<_>>());
-        for (scope, pair) in all {
+        for (scope, (name, value)) in all {
             match scope {
                 Scope::File => {}
                 Scope::EachBroker => {
-                    (1..=self.brokers).for_each(|id| fixture.alter(ResourceKind::Broker, &id.to_string(), pair));
+                    (1..=self.brokers).for_each(|id| fixture.alter(ResourceKind::Broker, &id.to_string(), name, value));
                 }
-                Scope::ClusterDefault => fixture.alter(ResourceKind::Broker, "", pair),
-                Scope::Topic => fixture.alter(ResourceKind::Topic, "t", pair),
-                Scope::Group => fixture.alter(ResourceKind::Group, "g", pair),
-                Scope::Subscription => fixture.alter(ResourceKind::ClientMetrics, "all", pair),
+                Scope::ClusterDefault => fixture.alter(ResourceKind::Broker, "", name, value),
+                Scope::Topic => fixture.alter(ResourceKind::Topic, "t", name, value),
+                Scope::Group => fixture.alter(ResourceKind::Group, "g", name, value),
+                Scope::Subscription => fixture.alter(ResourceKind::ClientMetrics, "all", name, value),
             }
         }
         (self.measure)(&mut fixture)

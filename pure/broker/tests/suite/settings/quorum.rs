@@ -80,7 +80,6 @@ fn lost_elections(f: &mut Fixture) -> i64 {
 /// Writes records of 30 KB.
 fn write_metadata(f: &mut Fixture, records: usize) -> &mut Fixture {
     let long = "x".repeat(30_000);
-    (0..records)
-        .for_each(|number| f.alter(ResourceKind::ClientMetrics, "all", ("metrics", &format!("{long}{number}"))));
+    (0..records).for_each(|number| f.alter(ResourceKind::ClientMetrics, "all", "metrics", &format!("{long}{number}")));
     f.wait(2000)
 }

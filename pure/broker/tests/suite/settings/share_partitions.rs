@@ -65,21 +65,21 @@ pub fn cases() -> Vec<Case> {
         }),
         case("errors.deadletterqueue.copy.record.enable=true", 1..=1, |it| {
             create_topic(it, "dlq.t", &[&[1]], &[OPT_IN]);
-            it.alter(Group, "g", (TOPIC_NAME, "dlq.t"));
+            it.alter(Group, "g", TOPIC_NAME, "dlq.t");
             reject(it).letters(1, "dlq.t")[0].1.is_some().into()
         }),
         case("errors.deadletterqueue.auto.create.topics.enable=true", 1..=1, |it| {
-            it.alter(Group, "g", (TOPIC_NAME, "dlq.t"));
+            it.alter(Group, "g", TOPIC_NAME, "dlq.t");
             count(reject(it).letters(1, "dlq.t").len())
         }),
         // The dead letter follows its record in `t`.
         case("errors.deadletterqueue.topic.name.prefix=t", 2..=2, |it| {
-            it.alter(Topic, "t", OPT_IN);
-            it.alter(Group, "g", (TOPIC_NAME, "t"));
+            it.alter(Topic, "t", OPT_IN.0, OPT_IN.1);
+            it.alter(Group, "g", TOPIC_NAME, "t");
             count(reject(it).letters(1, "t").len())
         }),
         case("errors.deadletterqueue.group.enable=true", 2..=2, |it| {
-            it.alter(Group, "g", (TOPIC_NAME, "t"));
+            it.alter(Group, "g", TOPIC_NAME, "t");
             count(reject(it).letters(1, "t").len())
         })
         .given("errors.deadletterqueue.topic.name.prefix=t"),

@@ -23,7 +23,7 @@ fn delayed(brokers: &mut Brokers) -> (Queue<'_>, Consumer) {
 
 /// One waiting fetch gets these records, so many milliseconds after `since`.
 #[track_caller]
-fn check(queue: &mut Queue<'_>, consumer: &mut Consumer, expected: &str, (since, ms): (Instant, Range<u64>)) {
+fn check(queue: &mut Queue<'_>, consumer: &mut Consumer, expected: &str, since: Instant, ms: Range<u64>) {
     queue.poll(consumer, 100);
     assert_eq!(queue.polled(consumer, 60_000).as_deref(), Some(expected));
     let waited_ms = queue.now.at.ms_since(since);
@@ -52,7 +52,7 @@ fn the_timestamps_of_producers_and_steps_of_the_clock_do_not_matter() {
     });
     queue.clock_step_ms += 600_000;
     for (offset, at) in written.into_iter().enumerate() {
-        check(&mut queue, &mut consumer, &format!("{offset}-{offset}x1"), (at, 20_000..20_050));
+        check(&mut queue, &mut consumer, &format!("{offset}-{offset}x1"), at, 20_000..20_050);
     }
 }
 
@@ -101,7 +101,7 @@ fn a_new_leader_relies_only_on_the_timestamps_of_brokers() {
         queue.node = 2;
         let mut consumer = queue.consumer("a", 0);
         assert_eq!(queue.fetch(&mut consumer, 5), "0-0x2");
-        check(&mut queue, &mut consumer, "1-2x1", (written_at, expected_ms));
+        check(&mut queue, &mut consumer, "1-2x1", written_at, expected_ms);
     }
 }
 
@@ -114,7 +114,7 @@ fn a_change_applies_to_waiting_records() {
         queue.produce(&[1]);
         queue.sleep_ms(5_000);
         queue.configure(Group, "g", &[(DELAY, delay)]);
-        check(&mut queue, &mut consumer, "0-0x1", (written_at, expected_ms));
+        check(&mut queue, &mut consumer, "0-0x1", written_at, expected_ms);
     }
 }
 
@@ -128,7 +128,7 @@ fn a_transactional_record_waits_for_its_delay_and_its_commit() {
     queue.sleep_ms(10_000);
     queue.end_transaction(1, false);
     queue.end_transaction(2, true);
-    check(&mut queue, &mut consumer, "2-3x1", (written_at, 20_000..20_200));
+    check(&mut queue, &mut consumer, "2-3x1", written_at, 20_000..20_200);
     queue.sleep_ms(1000);
     assert_eq!(queue.fetch(&mut consumer, 5), "");
     queue.end_transaction(3, true);
@@ -145,6 +145,6 @@ fn a_remote_backlog_is_due_by_its_log_append_time() {
     queue.produce(&[3]);
     assert_eq!(queue.offload(0).offset(EARLIEST_LOCAL), 4);
     let (mut consumer, now) = (queue.consumer("a", 0), queue.now.at);
-    check(&mut queue, &mut consumer, "0-0x1", (now, 0..1000));
-    check(&mut queue, &mut consumer, "1-3x1", (written_at, 40_000..46_000));
+    check(&mut queue, &mut consumer, "0-0x1", now, 0..1000);
+    check(&mut queue, &mut consumer, "1-3x1", written_at, 40_000..46_000);
 }

@@ -87,7 +87,8 @@ pub fn create_topic(brokers: &mut Brokers, name: &str, replicas: &[&[i32]], conf
 pub fn alter_configs(
     brokers: &mut Brokers,
     node: i32,
-    (kind, resource): (ResourceKind, &str),
+    kind: ResourceKind,
+    resource: &str,
     configs: &[(&str, &str)],
 ) -> Result<(), String> {
     let config = |&(name, value): &(&str, &str)| {
@@ -193,7 +194,7 @@ impl<'a> Queue<'a> {
     }
 
     pub fn configure(&mut self, kind: ResourceKind, resource: &str, configs: &[(&str, &str)]) {
-        assert_eq!(alter_configs(self.brokers, self.node, (kind, resource), configs), Ok(()));
+        assert_eq!(alter_configs(self.brokers, self.node, kind, resource, configs), Ok(()));
     }
 
     /// Records with the key `k`, the header `trace=7`, and values that count from 0.

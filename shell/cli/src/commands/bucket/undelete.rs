@@ -161,7 +161,7 @@ impl Request {
         let copy = || {
             let now = vltava_client::Timestamp(jiff::Timestamp::now().as_millisecond());
             let copied = for_partitions("copied", partitions, |it| {
-                let copied = plan.copy(it, with_removed, (id, &name), now)?;
+                let copied = plan.copy(it, with_removed, id, &name, now)?;
                 for offsets in &copied.expired {
                     eprintln!("note: {} left the bucket during the copy", offsets_of(it, offsets));
                 }
