@@ -1,6 +1,7 @@
 //! Drills for lost, failed, damaged and full disks, and for moving replicas between disks.
 
 use super::cluster::{Deployment, voter_command};
+use super::live::start_beside_kafka;
 use super::manual::swap_nodes;
 use super::{Drill, Outcome, ensure};
 use std::fs::File;
@@ -10,8 +11,6 @@ const PAGE: &str = "disks.md";
 pub const VERIFY: (&str, &str) = (PAGE, "Disks");
 const REPLACE: (&str, &str) = (PAGE, "Replace a replica by hand");
 const RECOVER: (&str, &str) = (PAGE, "Recover from an incomplete leader");
-/// From level 4, replicas repair each other and elections compare logs, so neither procedure is needed.
-const OLDER_LEVEL: &str = "vltava.version.max=3\n";
 
 pub const DRILLS: &[Drill] = &[
     Drill {
@@ -152,8 +151,8 @@ fn unmounted(cluster: &mut Deployment) -> Outcome {
 }
 
 fn damaged(cluster: &mut Deployment) -> Outcome {
-    cluster.settings += OLDER_LEVEL;
-    cluster.start_three()?;
+    start_beside_kafka(cluster)?;
+    cluster.populate()?;
     for is_interrupted in [false, true] {
         cluster.stop(&[3])?;
         // A bad block takes the first batch header and the index of a closed segment.
@@ -201,7 +200,7 @@ fn leader_with_gap(cluster: &mut Deployment) -> Outcome {
     cluster.admin("seq -f %01000g 3000 | vltava produce ponds")?;
     cluster.accept_changes(&["ponds"])?;
     cluster.stop(&[3])?;
-    // Below level 4, only the segment's indexes tell this loss from compaction.
+    // Beside Kafka, only the segment's indexes tell this loss from compaction.
     cluster.run("segments=(data/3/ponds-0/*.log) && truncate -s 0 \"${segments[1]}\"")?;
     cluster.start(3)?;
     cluster.wait_unhealthy(3, "offline_replicas")?;
@@ -231,7 +230,7 @@ fn for_topic(cluster: &Deployment, fragment: &str, topic: &str) -> Outcome<Strin
 
 /// Without eligible leader replicas, the last in-sync replica leads even with a new disk.
 fn empty_disk(cluster: &mut Deployment) -> Outcome {
-    start_without_load(cluster)?;
+    start_beside_kafka(cluster)?;
     cluster.admin("vltava cluster features --downgrade eligible.leader.replicas.version=0")?;
     elect_empty_leader(cluster, "rm -r data/3")?;
     recover_from_empty_leader(cluster)
@@ -239,16 +238,9 @@ fn empty_disk(cluster: &mut Deployment) -> Outcome {
 
 /// With them, the controller notices a new disk, but not a missing directory.
 fn missing_directory(cluster: &mut Deployment) -> Outcome {
-    start_without_load(cluster)?;
+    start_beside_kafka(cluster)?;
     elect_empty_leader(cluster, "rm -r data/3/ponds-0 data/3/pools-0")?;
     recover_from_empty_leader(cluster)
-}
-
-/// The history and the load come after the recovery, or their partitions would need it too.
-fn start_without_load(cluster: &mut Deployment) -> Outcome {
-    cluster.settings += OLDER_LEVEL;
-    (1..=3).for_each(|id| cluster.define(id, &voter_command(id)));
-    cluster.start_all()
 }
 
 /// Leaves node 3 as the empty leader of `ponds` and `pools`, whose other replicas hold 99 records.

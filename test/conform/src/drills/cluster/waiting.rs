@@ -46,7 +46,7 @@ impl Deployment {
             let running = cluster.running();
             for id in running.iter().filter(|id| cluster.nodes[id].runs() == Implementation::Vltava) {
                 let health = cluster.health(*id)?;
-                ensure(is_healthy(&health), format!("node {id} reports {health}"))?;
+                ensure(cluster.is_healthy(&health), format!("node {id} reports {health}"))?;
             }
             let overview = cluster.query(async |client| Ok(client.overview().await?))?;
             let mut listed: Vec<_> = overview.brokers.iter().map(|broker| (broker.node.0, broker.port)).collect();
@@ -68,7 +68,7 @@ impl Deployment {
     pub fn wait_output(&mut self, line: &str, text: &str) -> Outcome {
         self.wait(&format!("\"{text}\" from `{line}`"), |cluster| {
             let output = cluster.run(line)?;
-            ensure(output.contains(text) || (text == "healthy" && is_healthy(&output)), output)
+            ensure(output.contains(text) || (text == "healthy" && cluster.is_healthy(&output)), output)
         })
     }
 
@@ -141,11 +141,13 @@ impl Deployment {
         stream.read_to_string(&mut response)?;
         Ok(response.split_once("\r\n\r\n").ok_or("the response has no body")?.1.to_owned())
     }
-}
 
-fn is_healthy(health: &str) -> bool {
-    let is_fine = |line: &str| {
-        line == "healthy" || line.starts_with("ready") || TOLERATED.iter().any(|kind| line.starts_with(kind))
-    };
-    !health.is_empty() && health.lines().all(is_fine)
+    fn is_healthy(&self, health: &str) -> bool {
+        let is_fine = |line: &str| {
+            line == "healthy"
+                || line.starts_with("ready")
+                || TOLERATED.iter().chain(&self.tolerated).any(|kind| line.starts_with(kind))
+        };
+        !health.is_empty() && health.lines().all(is_fine)
+    }
 }

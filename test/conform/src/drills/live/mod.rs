@@ -8,8 +8,10 @@ mod progress;
 mod roles;
 mod security;
 mod snapshots;
+mod unfinished;
 
 pub use clients::PREFIX;
+pub use unfinished::start_beside_kafka;
 
 use super::cluster::Deployment;
 use super::damage::batches::{Batch, Field};
