@@ -74,14 +74,14 @@ pub async fn check_change(
     Ok(Some(report))
 }
 
-/// Whether the source responds in time. `None` if the caller is not authorized to probe it.
+/// Whether the source responds in time. `None` unless the caller is known to be authorized to probe it.
 pub async fn probe_source(session: &dyn AdminSession, link: &str, spec: &Spec) -> Option<bool> {
     let client = session.client();
     match client.call_admin(Target::Any, probe(link, spec).expecting::<Report>(), PROBE_TIMEOUT).await {
         Ok(report) => Some(report.cluster_id == spec.cluster_id),
         Err(error) if worker_message(&error).is_some() => {
-            let is_denied = client.call_admin(Target::Any, MayAlter, PROBE_TIMEOUT).await == Ok(false);
-            (!is_denied).then_some(false)
+            let is_allowed = client.call_admin(Target::Any, MayAlter, PROBE_TIMEOUT).await == Ok(true);
+            is_allowed.then_some(false)
         }
         Err(_) => Some(false),
     }
