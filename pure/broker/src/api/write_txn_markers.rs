@@ -27,7 +27,7 @@ pub(crate) fn start(shard: &mut Shard, request: Request, body: WriteTxnMarkersRe
     for entry in &body.markers {
         let fields = &entry.unknown_tagged_fields;
         let epochs = tagged(fields, LEADER_EPOCHS_TAG).map(i64::from_be_bytes);
-        let is_stale = epochs.is_some_and(|epochs| epochs < leader_epochs(&shard.context, entry));
+        let is_stale = epochs.is_some_and(|epochs| leader_epochs(&shard.context, entry).is_none_or(|own| epochs < own));
         let allowed = allowed.and(if is_stale { Err(ErrorCode::NOT_LEADER_OR_FOLLOWER) } else { Ok(()) });
         let marker = Marker {
             producer: producer(entry.producer_id, entry.producer_epoch),

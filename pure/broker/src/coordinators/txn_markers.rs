@@ -227,17 +227,19 @@ fn request(context: &Context, marker: Marker, places: &[NamedPartition], sent: A
         ..Default::default()
     };
     let decided_at = marker.decided_at.map(|at| (DECIDED_AT_TAG, at.0.to_be_bytes()));
-    let epochs = (!marker.bumped_epoch).then(|| (LEADER_EPOCHS_TAG, leader_epochs(context, &entry).to_be_bytes()));
+    let epochs =
+        (!marker.bumped_epoch).then(|| (LEADER_EPOCHS_TAG, leader_epochs(context, &entry).unwrap_or(0).to_be_bytes()));
     let attempt = epochs.map(|_| (ATTEMPT_TAG, sent.0.to_be_bytes()));
     entry.unknown_tagged_fields = tagged_fields([decided_at, attempt, epochs].into_iter().flatten());
     WriteTxnMarkersRequest { markers: vec![entry], ..Default::default() }
 }
 
-/// The sum of the leader epochs of a marker's partitions, which every change of a leader increases.
-pub(crate) fn leader_epochs(context: &Context, marker: &WritableTxnMarker) -> i64 {
+/// The sum of the leader epochs of a marker's partitions, which every change of a leader increases. `None` if one of them
+/// does not exist, because a sum without it could hide such a change.
+pub(crate) fn leader_epochs(context: &Context, marker: &WritableTxnMarker) -> Option<i64> {
     let places = marker.topics.iter().flat_map(|it| it.partition_indexes.iter().map(|at| (it.name.clone(), *at)));
-    let partitions = places.filter_map(|(name, at)| find(context, &(name, PartitionIndex(at))));
-    partitions.filter_map(|it| context.image.partition(it)).map(|it| i64::from(it.leader_epoch.0)).sum()
+    let partitions = places.map(|(name, at)| context.image.partition(find(context, &(name, PartitionIndex(at)))?));
+    partitions.map(|it| Some(i64::from(it?.leader_epoch.0))).sum()
 }
 
 fn results(response: WriteTxnMarkersResponse) -> Vec<(NamedPartition, ErrorCode)> {

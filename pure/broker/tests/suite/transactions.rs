@@ -391,6 +391,25 @@ fn a_marker_is_refused_if_the_leader_stalls_until_it_leads_again() {
 }
 
 #[test]
+fn the_epochs_of_a_deleted_topic_do_not_vouch_for_a_late_marker() {
+    const LEADER_EPOCHS_TAG: u32 = 10_007;
+    let mut producer = OldProducer::start();
+    let open = producer.begin();
+    let topics = [TOPIC, "deleted".into()]
+        .map(|name| message!(write_txn_markers_request::WritableTxnMarkerTopic { name, partition_indexes: vec![0] }));
+    let mut marker = message!(write_txn_markers_request::WritableTxnMarker {
+        producer_id: producer.id,
+        producer_epoch: producer.epoch,
+        transaction_result: true,
+        topics: topics.into()
+    });
+    marker.unknown_tagged_fields.push(LEADER_EPOCHS_TAG, Bytes::copy_from_slice(&100_i64.to_be_bytes()));
+    let response = producer.brokers.exchange(2, 1, &message!(WriteTxnMarkersRequest { markers: vec![marker] }));
+    assert_eq!(response.markers[0].topics[0].partitions[0].error_code, ErrorCode::NOT_LEADER_OR_FOLLOWER);
+    producer.abort_open(open);
+}
+
+#[test]
 fn a_late_marker_is_refused_however_many_other_senders_have_retried() {
     const ATTEMPT_TAG: u32 = 10_006;
     let mut producer = OldProducer::start();

@@ -14,7 +14,7 @@
 //! [`Reply::ReplacedConnection`]: super::Reply::ReplacedConnection
 
 use super::command::End;
-use super::{Coordinator, Producer, State, Transaction};
+use super::{Coordinator, Producer, Transaction};
 use types::Text;
 
 /// Identifies a client's connection to this process. One that was accepted later has a higher id.
@@ -49,8 +49,8 @@ impl Coordinator {
     #[must_use]
     pub fn save_connections(&self) -> SavedConnections {
         let open = self.open.iter().map(|id| (id, &self.transactions[id]));
-        let ongoing = open.filter(|(_, known)| known.metadata.state == State::Ongoing);
-        let saved = ongoing.map(|(id, known)| (id.clone(), known.metadata.producer, known.newest_connection));
+        // A decided transaction counts too, because its decision may be truncated.
+        let saved = open.map(|(id, known)| (id.clone(), known.metadata.producer, known.newest_connection));
         SavedConnections(saved.collect())
     }
 
