@@ -72,7 +72,10 @@ impl KafkaRelease {
     #[must_use]
     pub fn lacks_config(self, kind: ResourceKind, name: &str) -> bool {
         match kind {
-            ResourceKind::Broker => name == METADATA_HOME || name == crate::deletion_protection::BROKER_SETTING,
+            ResourceKind::Broker => {
+                [METADATA_HOME, crate::deletion_protection::BROKER_SETTING, "vltava.log.retention.paused"]
+                    .contains(&name)
+            }
             ResourceKind::Group if self.is_before(MetadataVersion::KAFKA_4_0) => true,
             ResourceKind::Topic | ResourceKind::Group => {
                 let is_newer = self.is_before(MetadataVersion::KAFKA_4_4) && is_config_since_kafka_4_4(name);

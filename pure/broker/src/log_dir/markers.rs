@@ -72,3 +72,23 @@ pub(super) fn decode_ids(bytes: &[u8]) -> BTreeMap<Text, Uuid> {
     let pair = |line: &str| line.split_once(' ').and_then(|(id, name)| Some((Text::from(name), Uuid::parse(id)?)));
     String::from_utf8_lossy(bytes).lines().filter_map(pair).collect()
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn empty_files_hold_an_open_takeover_and_the_progress_in_joining() {
+        for (name, recovery, joining) in [
+            (TAKEOVER, Recovery::Takeover, Joining::Settled),
+            (NEWCOMER, Recovery::Pending, Joining::Newcomer),
+            (REPLACING, Recovery::Pending, Joining::Replacing),
+        ] {
+            let disk = DynDisk::new(&log::MemoryDisk::new(1));
+            disk.write_small(name, &[], true).unwrap();
+            assert_eq!(Markers::read(&disk).unwrap().header, Header { recovery, joining, ..Header::default() });
+            remove(&disk).unwrap();
+            assert!(!disk.exists(name));
+        }
+    }
+}

@@ -183,7 +183,7 @@ fn accepted(code: ErrorCode) -> Outcome {
 }
 
 impl Membership {
-    /// A Kafka controller stores no upgrade level, so the registration records that it was made with one.
+    /// A Kafka controller stores no format, so the registration records that it was made with one.
     fn identify_and_register(&mut self, context: &mut Context, mut broker: Broker, last_stop: LastStop, to: ReplyTo) {
         let Some(address) = &self.controller_address() else {
             return context.done.push((to, refusal(ErrorCode::NOT_CONTROLLER)));

@@ -21,7 +21,8 @@ impl Membership {
             }
             _ if !refused.message.is_empty() => refused.message.to_string(),
             (ErrorCode::UNSUPPORTED_VERSION, _) => {
-                "the cluster has finalized a feature level that this release does not support; run `vltava migrate check`".to_owned()
+                "a node runs an older release, which the controller's log names, or the cluster has a feature level that this \
+                 release does not support, which `vltava migrate check` names".to_owned()
             }
             (ErrorCode::DUPLICATE_BROKER_REGISTRATION, _) => format!(
                 "the previous session of broker {id} has not expired yet, which takes up to broker.session.timeout.ms. If this \

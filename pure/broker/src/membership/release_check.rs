@@ -1,68 +1,110 @@
-//! Keeps a starting node from running beside a release that is too old, on shard 0.
+//! Keeps this release from running beside one that is too old, on shard 0.
 //!
-//! Before the node publishes its first image, it sends ApiVersions to each peer whose registration does not show this
-//! release, and exits if `upgrade::check_peer` refuses a response. It has not opened its partitions yet, so it can return
-//! to its old release. A peer that does not respond is not refused: it stops by itself once the newer format is stored.
+//! While the cluster has an older format or none, a round of ApiVersions requests goes to each peer whose registration
+//! does not show this release, and `upgrade::check_peer` judges the responses. A peer that does not respond passes.
+//!
+//! - A starting node runs a round before it publishes its first image, and exits if a peer is old. It has not opened its
+//!   partitions yet, so it can return to its old release.
+//! - The active controller runs one before it accepts a registration, and refuses that if a peer is old. The registration
+//!   would migrate the cluster's data, which would stop the old nodes for good.
 
 use crate::context::Context;
-use crate::interface::Output;
+use crate::interface::operation::{ControllerOp, Outcome, ReplyTo};
 use crate::interface::rpc::{Address, Rpc, RpcChannel, software_request};
+use crate::interface::{Level, Output};
 use crate::membership::Membership;
 use crate::probe;
+use metadata::controller::Reply;
 use metadata::upgrade::{self, FEATURE, LATEST};
 use metadata::{Image, Refused};
+use std::task::Poll;
 use types::NodeId;
 use wire::ApiVersionsResponse;
 
 const TIMEOUT_MS: u64 = 800;
 
-#[derive(Default, PartialEq, Eq)]
-pub(super) enum ReleaseCheck {
-    #[default]
-    Due,
-    /// The number of probes without a response. The check has passed at 0.
-    Awaiting(usize),
+#[derive(Default)]
+pub(super) struct ReleaseCheck {
+    /// The probes of the start that have no result yet. `None` before they are sent.
+    start_probes: Option<usize>,
+    /// The same for the registrations that wait.
+    registration_probes: usize,
+    registrations: Vec<(ControllerOp, ReplyTo)>,
+    /// Names an old peer that those probes have found.
+    refusal: Option<Refused>,
 }
 
 impl Membership {
     /// Whether this node may publish its first image. The first call begins the probes.
     pub(super) fn has_checked_releases(&mut self, context: &mut Context) -> bool {
-        if self.release_check == ReleaseCheck::Due {
-            let suspects = self.release_suspects(context);
-            self.release_check = ReleaseCheck::Awaiting(suspects.len());
-            suspects.into_iter().for_each(|(node, address)| self.probe_release(context, node, &address));
+        if self.release_check.start_probes.is_none() {
+            let count = self.probe_releases(context, |membership, context, result| {
+                if let Err(refused) = result {
+                    return context.out.push(Output::Fatal { reason: refused.message });
+                }
+                membership.release_check.start_probes.iter_mut().for_each(|count| *count -= 1);
+                membership.drive_quorum(context);
+            });
+            self.release_check.start_probes = Some(count);
         }
-        self.release_check == ReleaseCheck::Awaiting(0)
+        self.release_check.start_probes == Some(0)
     }
 
-    /// A registration migrates the data of an older release, which stops any of its nodes. So the active controller accepts
-    /// none until it has checked that they are stopped.
-    pub(super) fn must_delay_migration(&mut self, context: &mut Context) -> bool {
-        let is_due = |image: &Image| image.has_run_vltava() && image.may_have_old_nodes();
-        self.active_host().is_some_and(|host| is_due(host.image())) && !self.has_checked_releases(context)
+    /// Runs a registration on the active controller, once no old release is found running.
+    pub(super) fn admit_broker(&mut self, context: &mut Context, register: ControllerOp, to: ReplyTo) -> Poll<Outcome> {
+        let has_past = self.active_host().is_some_and(|host| host.image().has_run_vltava());
+        if has_past && self.release_check.registration_probes == 0 {
+            self.release_check.registration_probes = self.probe_releases(context, Membership::on_registration_probe);
+        }
+        if self.release_check.registration_probes == 0 {
+            return self.run_controller_op(context, register, to);
+        }
+        self.release_check.registrations.push((register, to));
+        Poll::Pending
     }
 
-    /// The unfenced brokers and the voters that may run an old release.
-    fn release_suspects(&mut self, context: &Context) -> Vec<(NodeId, Address)> {
+    fn on_registration_probe(&mut self, context: &mut Context, result: Result<(), Refused>) {
+        let check = &mut self.release_check;
+        check.refusal = check.refusal.take().or(result.err());
+        check.registration_probes -= 1;
+        if check.registration_probes > 0 {
+            return;
+        }
+        let refusal = check.refusal.take();
+        refusal
+            .iter()
+            .for_each(|it| context.log(Level::Error, format!("refusing to register a broker: {}", it.message)));
+        for (register, to) in std::mem::take(&mut check.registrations) {
+            let outcome = match refusal.clone() {
+                Some(refused) => Poll::Ready(Outcome::Controller(Reply::RegisterBroker(Err(refused)))),
+                None => self.run_controller_op(context, register, to),
+            };
+            context.reply(to, outcome);
+        }
+    }
+
+    /// Probes the unfenced brokers and the voters that may run an old release. Returns how often `then` will be called.
+    fn probe_releases(
+        &mut self,
+        context: &Context,
+        then: fn(&mut Membership, &mut Context, Result<(), Refused>),
+    ) -> usize {
+        if !self.controller_host.as_ref().is_some_and(|host| host.image().may_have_old_nodes()) {
+            return 0;
+        }
         let peers = self.vltava_peers(context).into_iter();
-        let image = self.controller_host.as_ref().map(|host| host.image()).filter(|image| image.may_have_old_nodes());
+        let image = self.controller_host.as_ref().map(|host| host.image());
         let suspects = peers.filter(|(node, _)| image.is_some_and(|image| may_be_old(image, *node)));
-        suspects.filter_map(|(node, address)| Some((node, address?))).collect()
-    }
-
-    fn probe_release(&mut self, context: &Context, node: NodeId, to: &Address) {
-        let (name, request) = (format!("Node {node} at {to}"), &software_request(Default::default()));
-        let (channel, version) = (RpcChannel::Release, probe::FEATURES_VERSION);
-        let rpc = Rpc { to, channel, version, request, timeout_ms: TIMEOUT_MS };
-        self.send_rpc(context, &rpc, move |membership, context, response| {
-            if let Ok(Err(refused)) = response.map(|response| check(&name, &response)) {
-                return context.out.push(Output::Fatal { reason: refused.message });
-            }
-            if let ReleaseCheck::Awaiting(pending) = &mut membership.release_check {
-                *pending -= 1;
-            }
-            membership.drive_quorum(context);
-        });
+        let suspects: Vec<(NodeId, Address)> = suspects.filter_map(|(node, address)| Some((node, address?))).collect();
+        for (node, to) in &suspects {
+            let (name, request) = (format!("Node {node} at {to}"), &software_request(Default::default()));
+            let (channel, version) = (RpcChannel::Release, probe::FEATURES_VERSION);
+            let rpc = Rpc { to, channel, version, request, timeout_ms: TIMEOUT_MS };
+            self.send_rpc(context, &rpc, move |membership, context, response| {
+                then(membership, context, response.map_or(Ok(()), |response| check(&name, &response)));
+            });
+        }
+        suspects.len()
     }
 }
 

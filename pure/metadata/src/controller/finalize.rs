@@ -7,7 +7,7 @@ use crate::config::Settings;
 use crate::mixed_cluster::{FORMAT_BESIDE_KAFKA, KAFKA_CONTROLLER_MARKER};
 use crate::snapshot::feature_record;
 use crate::upgrade::{FEATURE, PREVIOUS, format_record, local_format, stored_format};
-use crate::{Broker, GroupProtocol, Image, MetadataVersion, Record, Refused};
+use crate::{Broker, GroupProtocol, Image, Record, Refused};
 use types::{NodeId, Text};
 
 /// The last format that lacked consumer, share and streams groups. Its release, and the one before, stored no number.
@@ -45,20 +45,24 @@ fn old_format(image: &Image, highest: i16) -> Option<i16> {
     }
 }
 
-/// Enables the features that a new cluster with this `metadata.version` has.
+/// Enables the features that the old release lacked, and that a new cluster with this `metadata.version` has.
 fn missing_features(image: &Image) -> impl Iterator<Item = Record> {
-    let groups = GroupProtocol::ALL.map(|it| (it.feature(), 1, it.default_since()));
-    let all = groups.into_iter().chain([(TRANSACTION_VERSION, 2, MetadataVersion::INITIAL.0)]);
-    all.filter(|(name, _, since)| image.metadata_version().0 >= *since && image.feature(name).unwrap_or(0) == 0)
-        .map(|(name, level, _)| feature_record(&Text::from_static(name), level))
+    let groups = GroupProtocol::ALL.into_iter().filter(|it| image.metadata_version().0 >= it.default_since());
+    let lacked_transactions =
+        image.brokers().any(|it| it.is_vltava() && it.feature_max(TRANSACTION_VERSION) == Some(0));
+    let all = groups.map(|it| (it.feature(), 1)).chain(lacked_transactions.then_some((TRANSACTION_VERSION, 2)));
+    all.filter(|(name, _)| image.feature(name).unwrap_or(0) == 0)
+        .map(|(name, level)| feature_record(&Text::from_static(name), level))
 }
 
 /// Makes the cluster native once its last Kafka node has gone. There is no release to roll back to, so nobody is asked.
 pub(super) fn end_migration(image: &Image, settings: &Settings, voters: &[NodeId]) -> Option<Record> {
-    if image.is_native() || !image.has_run_vltava() || old_format(image, local_format(settings)).is_some() {
+    // Other old formats wait for `on_registration`. This one may also be that of a migration that an earlier release began.
+    let is_migration = || old_format(image, local_format(settings)).is_none_or(|old| old == FORMAT_BESIDE_KAFKA);
+    if image.is_native() || !image.has_run_vltava() || !is_migration() {
         return None;
     }
-    image.common_format(settings, voters).map(|format| format_record(format.max(PREVIOUS)))
+    image.common_format(settings, voters).filter(|format| *format >= PREVIOUS).map(format_record)
 }
 
 /// Raises the format at the operator's request. The caller has checked the voters that are not brokers.

@@ -209,7 +209,7 @@ impl Client {
 
     /// A broker's health issues: those of its `/health`, except slow disks, certificates and its own advertised address.
     ///
-    /// Fails with [`Error::Unsupported`] on Apache Kafka and during a live migration from it, as the next two do.
+    /// Fails with [`Error::Unsupported`] on Apache Kafka, as the next two do.
     pub async fn health_issues(&self, node: NodeId) -> Result<Vec<crate::HealthIssue>, Error> {
         self.call(Target::Node(node), client::admin::DescribeHealth).await
     }

@@ -28,9 +28,18 @@ impl Membership {
         shard_op: ControllerOp,
         to: ReplyTo,
     ) -> Poll<Outcome> {
-        if matches!(shard_op, ControllerOp::Register { .. }) && self.must_delay_migration(context) {
-            return Ready(Outcome::refused(ErrorCode::NOT_CONTROLLER, ""));
+        match shard_op {
+            ControllerOp::Register { .. } if self.active_epoch().is_some() => self.admit_broker(context, shard_op, to),
+            shard_op => self.run_controller_op(context, shard_op, to),
         }
+    }
+
+    pub(in crate::membership) fn run_controller_op(
+        &mut self,
+        context: &mut Context,
+        shard_op: ControllerOp,
+        to: ReplyTo,
+    ) -> Poll<Outcome> {
         let Some(controller_host) = &mut self.controller_host else {
             return Ready(Outcome::refused(ErrorCode::NOT_CONTROLLER, ""));
         };
@@ -116,7 +125,7 @@ impl Membership {
     pub(crate) fn release_commands(&mut self, context: &mut Context) {
         let Some(active) = self.controller_host.as_mut().and_then(|host| host.active.as_mut()) else { return };
         for (shard_op, to) in std::mem::take(&mut active.held) {
-            let outcome = self.perform_controller(context, shard_op, to);
+            let outcome = self.run_controller_op(context, shard_op, to);
             context.reply(to, outcome);
         }
     }

@@ -75,8 +75,8 @@ fn older_data_is_migrated_once_and_then_finalized_as_usual() {
         assert!(cluster.restart_as(1, SUPPORTED_FEATURES).is_none());
         let image = &cluster.committed;
         assert!(image.is_native() && !image.is_finalized() && !image.may_have_old_nodes());
-        let enabled = ["transaction.version", "group.version", "share.version"].map(|name| image.feature(name));
-        assert_eq!(enabled, if stored <= Some(2) { [2, 1, 1].map(Some) } else { [None; 3] }, "{stored:?}");
+        assert_eq!(image.feature("transaction.version"), (release == BUILD_6BB0077).then_some(2));
+        assert_eq!(image.feature("share.version"), (stored <= Some(2)).then_some(1), "{stored:?}");
         let healing = crate::balancer::Policy::of(image, &Settings::default()).healing;
         assert_eq!(healing == crate::balancer::Mode::On, stored == Some(5), "it moves nothing unless it did before");
 

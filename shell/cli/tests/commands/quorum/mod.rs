@@ -324,7 +324,7 @@ fn imitate_kafka(address: &str) {
     });
 }
 
-/// Responds to ApiVersions as release 0.4 does: with its level, and without a list of its own APIs.
+/// Responds to ApiVersions as release 0.4 does.
 fn imitate_old_release(address: &str) {
     use wire::api_versions_response::{ApiVersion, SupportedFeatureKey};
     let response = wire::ApiVersionsResponse {
@@ -355,7 +355,7 @@ fn a_node_refuses_to_start_beside_an_old_release() {
     let mut cluster = Quorum::new();
     imitate_old_release(&cluster.address(3));
     cluster.start(1, &cluster.voters());
-    cluster.await_refusal(1, &format!("{} runs Vltava 0.4 or older", cluster.address(3)));
+    cluster.await_refusal(1, &format!("{} runs Vltava 0.5 or older", cluster.address(3)));
     assert!(!cluster.root.join("1").exists(), "nothing was written");
 }
 
