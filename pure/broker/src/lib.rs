@@ -46,7 +46,6 @@ pub use boot::{
 };
 pub use interface::audit::{AuditAction, AuditEvent, Details as AuditDetails, Field as AuditField, LOG as AUDIT_LOG};
 pub use interface::diagnostics::Diagnostics;
-pub use interface::inbox::Inbox;
 pub use interface::job::{Job, JobClass, JobDone, JobTarget};
 pub use interface::loggers::{LogLevel, Loggers};
 pub use interface::metrics::{
@@ -82,6 +81,7 @@ pub use probe::{
 pub use recovery::{PartitionFate, Recovery};
 pub use requests::client_metrics::{CLIENT_LABELS, decode as decode_client_metrics};
 pub use shard::Shard;
+pub use shard::inbox::Inbox;
 pub use takeover::{
     Found, LastUser, begin_from, begin_in_zookeeper, catch_up, give_back, has_metadata, inspect, inspect_with,
     read_zookeeper,

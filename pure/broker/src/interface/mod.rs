@@ -10,7 +10,6 @@ pub(crate) mod clock;
 pub(crate) mod condition;
 pub(crate) mod diagnostics;
 pub(crate) mod fetchers;
-pub(crate) mod inbox;
 pub(crate) mod job;
 pub(crate) mod loggers;
 pub(crate) mod metrics;

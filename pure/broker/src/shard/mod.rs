@@ -13,6 +13,7 @@ mod group_defaults;
 mod health;
 mod host;
 mod image;
+pub(crate) mod inbox;
 mod internal_requests;
 mod jobs;
 mod log_starts;

@@ -15,20 +15,23 @@
 //! For example, write 1, write 2, fetch 1, a metadata image and fetch 2 arrive in this order. The shard handles fetch
 //! 1, write 1, write 2, the image and fetch 2.
 
-use super::Message;
-use super::operation::{PartitionOp, ShardOp};
+use crate::interface::Message;
+use crate::interface::operation::{PartitionOp, ShardOp};
 use std::collections::VecDeque;
 use types::ShardId;
 
 /// After so many messages, the oldest call can no longer be overtaken.
 const OVERTAKEN_MAX: u8 = 8;
 
-/// It needs no limit of its own: each message belongs to a request or a fetch session, and those are limited.
+/// The messages that wait for one shard. It needs no limit of its own: each message belongs to a request or a fetch
+/// session, and those are limited.
 #[derive(Default)]
 pub struct Inbox {
+    /// The messages whose position is final. They are handled before those in `back`.
     front: VecDeque<(ShardId, Message)>,
-    /// The calls that may still be overtaken.
+    /// The yielding messages that may still be overtaken.
     back: VecDeque<(ShardId, Message)>,
+    /// The calls of `pop` since it last protected a message.
     overtaken: u8,
 }
 
@@ -44,14 +47,21 @@ impl Inbox {
     pub fn push(&mut self, from: ShardId, message: Message) {
         match order(&message) {
             Order::Yields => return self.back.push_back((from, message)),
-            Order::Strict => self.front.append(&mut self.back),
-            Order::Overtakes => {}
+            Order::Strict => {
+                types::mark!("inbox-strict-follows-call", !self.back.is_empty());
+                self.front.append(&mut self.back);
+            }
+            Order::Overtakes => types::mark!("inbox-overtakes", self.back.iter().any(|(sender, _)| *sender == from)),
         }
         match (self.front.back_mut().map(|(_, last)| last), message) {
-            (Some(Message::PartitionsChanged(all)), Message::PartitionsChanged(more)) => all.extend(more),
+            (Some(Message::PartitionsChanged(all)), Message::PartitionsChanged(more)) => {
+                types::mark!("inbox-merges-notifications");
+                all.extend(more);
+            }
             (Some(Message::Return { call: last, outcomes: all }), Message::Return { call, outcomes })
                 if *last == call =>
             {
+                types::mark!("inbox-merges-outcomes");
                 all.extend(outcomes);
             }
             (_, message) => self.front.push_back((from, message)),
@@ -61,6 +71,7 @@ impl Inbox {
     pub fn pop(&mut self) -> Option<(ShardId, Message)> {
         self.overtaken = (self.overtaken + 1) % OVERTAKEN_MAX;
         if self.overtaken == 0 {
+            types::mark!("inbox-protects-call", !self.front.is_empty() && !self.back.is_empty());
             self.front.extend(self.back.pop_front());
         }
         self.front.pop_front().or_else(|| self.back.pop_front())
