@@ -115,7 +115,7 @@ fn order_of_operation(shard_op: &ShardOp) -> Order {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::interface::operation::CallId;
+    use crate::interface::operation::{CallId, Outcome};
 
     /// `c` is a client's call, `x` its cancellation, `n` a notification, `p` a ping and `s` a stop.
     fn message(letter: char) -> Message {
@@ -140,6 +140,24 @@ mod tests {
         assert_eq!(delivered("ccxpn"), [3, 4, 0, 1, 2]);
         assert_eq!(delivered("cscp"), [0, 1, 3, 2]);
         assert_eq!(delivered("nnsn"), [0, 2, 3], "only adjacent notifications are merged");
+    }
+
+    #[test]
+    fn a_long_backlog_of_calls_keeps_its_order() {
+        assert_eq!(delivered(&"cx".repeat(10)), Vec::from_iter(0..20));
+    }
+
+    #[test]
+    fn only_adjacent_outcomes_of_one_call_are_merged() {
+        let mut inbox = Inbox::default();
+        for (index, call) in (0..).zip([1, 1, 2, 1]) {
+            inbox.push(ShardId(0), Message::Return { call: CallId(call), outcomes: vec![(index, Outcome::Changed)] });
+        }
+        let returned = std::iter::from_fn(|| inbox.pop()).map(|(_, message)| {
+            let Message::Return { call, outcomes } = message else { panic!("only outcomes were sent") };
+            (call.0, Vec::from_iter(outcomes.into_iter().map(|(index, _)| index)))
+        });
+        assert_eq!(Vec::from_iter(returned), [(1, vec![0, 1]), (2, vec![2]), (1, vec![3])]);
     }
 
     #[test]
