@@ -15,7 +15,7 @@ pub enum Mail {
     },
     /// The shard has messages from other shards, or a thread that has borrowed it has left outputs.
     Messages,
-    /// These shards have periodic work.
+    /// These shards have periodic work, or messages that wait for a borrower.
     Tick(Vec<ShardId>),
     JobDone {
         ticket: Ticket,

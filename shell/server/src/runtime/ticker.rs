@@ -2,6 +2,7 @@
 //!
 //! The shards put that work on common ticks, for which their threads set no timer. One of them runs all that are due, if it has
 //! the time, so that many idle shards wake one thread. The ticker has its own thread, which never waits for a disk.
+//! So it also wakes the shards whose messages wait for a borrower, which may be blocked.
 
 use crate::runtime::clock::Clock;
 use crate::runtime::mailbox::{Mail, Mailbox};

@@ -267,7 +267,7 @@ impl ShardDriver {
                 Err(error) => tracing::error!("cannot serve the connection from {}: {error}", arrival.peer),
             },
             Mail::Messages => self.take_messages(),
-            Mail::Tick(shards) => self.tick(shards),
+            Mail::Tick(shards) => self.tick(&shards),
             Mail::JobDone { ticket, done, memory } => {
                 self.input(Input::JobDone { ticket, done });
                 drop(memory);
