@@ -3,22 +3,24 @@
 
 use crate::actors::CLIENT;
 use crate::kerberos::{self, FakeKerberos};
-use crate::node::{self, Crash, InputOf, Node, OutputOf, Program};
+use crate::node::{self, Crash, InputOf, MessageQueue, Node, OutputOf, Program};
 use crate::schemas::FakeRegistry;
 use crate::tiered::FaultyBucket;
 use broker::remote::{Layout, Storage};
 use broker::{
-    ConnectionSecurity, Job, JobDone, JobTarget, Message, Missing, Outbox, Settings, Shard, Start, in_memory,
+    CallId, ConnectionSecurity, Inbox, Job, JobDone, JobTarget, Message, Missing, Outbox, PartitionOp, Settings, Shard,
+    ShardOp, Start, in_memory,
 };
 use bytes::Bytes;
 use log::{Disk, MemoryDisk};
 use record::Batches;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::{self, Write};
 use std::net::SocketAddr;
 use std::sync::{Arc, mpsc};
 use types::codec::Reader;
 use types::memory::Budget;
-use types::{Instant, NodeId, Now, Rng, Text};
+use types::{Instant, NodeId, Now, Rng, ShardId, Text};
 use wire::{Records, Request, RequestHeader};
 
 /// Wraps one of the broker's internal values, which the simulator may only name in the trace.
@@ -43,6 +45,7 @@ pub struct BrokerShard {
     shard: Shard,
     /// Empty between calls; kept for its capacity.
     outbox: Outbox,
+    message_order: MessageOrder,
     /// The address that clients connect to.
     local: SocketAddr,
     kerberos: FakeKerberos,
@@ -57,6 +60,7 @@ impl Node for BrokerShard {
     type Job = Work;
     type Done = Done;
     type Message = Note;
+    type Inbox = Inbox;
     type Frame = ResponseFrame;
 
     fn handle(&mut self, now: Now, input: InputOf<Self>, out: &mut Vec<OutputOf<Self>>) {
@@ -84,8 +88,25 @@ impl Node for BrokerShard {
     }
 }
 
+impl MessageQueue<Note> for Inbox {
+    fn push(&mut self, from: ShardId, message: Note) {
+        Inbox::push(self, from, message.0);
+    }
+
+    fn pop(&mut self) -> Option<(ShardId, Note)> {
+        Inbox::pop(self).map(|(from, message)| (from, Note(message)))
+    }
+
+    fn is_empty(&self) -> bool {
+        Inbox::is_empty(self)
+    }
+}
+
 impl BrokerShard {
     pub fn deliver(&mut self, now: Now, input: broker::Input, out: &mut Vec<OutputOf<Self>>) {
+        if let broker::Input::FromShard { from, message } = &input {
+            self.message_order.check(*from, message);
+        }
         self.shard.handle(now, input, &mut self.outbox);
         if self.first_image.is_none() && self.shard.follows_controller() {
             self.first_image = Some(self.shard.image().clone());
@@ -136,6 +157,30 @@ impl BrokerShard {
             From::FromShard { from, message } => To::FromShard { from, message: message.0 },
             From::ZooKeeper(event) => To::ZooKeeper(event),
             From::Stop => To::Stop,
+        }
+    }
+}
+
+/// Checks the rules of message order whose violation the workloads do not notice: an idempotent producer retries a write that
+/// arrives out of sequence, and a wait that misses its cancellation ends at its timeout.
+#[derive(Default)]
+struct MessageOrder {
+    /// By sender, whose call ids increase.
+    last_write: BTreeMap<ShardId, CallId>,
+    cancelled: BTreeSet<(ShardId, CallId)>,
+}
+
+impl MessageOrder {
+    fn check(&mut self, from: ShardId, message: &Message) {
+        if let Message::Cancel { call } = message {
+            self.cancelled.insert((from, *call));
+        }
+        let Message::Call { call, works } = message else { return };
+        assert!(!self.cancelled.contains(&(from, *call)), "a cancellation from shard {from} has overtaken its call");
+        // A connection's Produce requests are pipelined, and must be appended in order.
+        if works.iter().any(|(_, op)| matches!(op, ShardOp::Partition { op: PartitionOp::Produce { .. }, .. })) {
+            let last = self.last_write.insert(from, *call);
+            assert!(last < Some(*call), "a write from shard {from} has overtaken an earlier one");
         }
     }
 }
@@ -283,6 +328,7 @@ impl Program for BrokerProgram {
             .map(|shard| BrokerShard {
                 shard,
                 outbox: Outbox::default(),
+                message_order: MessageOrder::default(),
                 local,
                 kerberos: self.kerberos.clone(),
                 bucket: bucket.cloned(),

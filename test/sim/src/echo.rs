@@ -41,6 +41,7 @@ impl Node for Echo {
     type Job = (ConnId, Bytes);
     type Done = (ConnId, Bytes);
     type Message = ShardMessage;
+    type Inbox = VecDeque<(ShardId, ShardMessage)>;
     type Frame = Bytes;
 
     fn handle(&mut self, _now: Now, input: InputOf<Self>, out: &mut Vec<OutputOf<Self>>) {

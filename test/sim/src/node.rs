@@ -4,6 +4,8 @@
 use crate::actor::LinkId;
 use broker::zookeeper_log;
 use bytes::Bytes;
+#[cfg(test)]
+use std::collections::VecDeque;
 use std::fmt::Debug;
 use std::net::Ipv4Addr;
 use types::{Instant, Now, Rng, ShardId};
@@ -114,6 +116,7 @@ pub trait Node {
     type Job: Debug;
     type Done: Debug;
     type Message: Debug;
+    type Inbox: MessageQueue<Self::Message>;
     type Frame: Debug;
 
     fn handle(&mut self, now: Now, input: InputOf<Self>, out: &mut Vec<OutputOf<Self>>);
@@ -130,6 +133,29 @@ pub trait Node {
     }
     /// The bytes of a response with its length prefix, read when the network can take them; `None` if the read fails.
     fn read(frame: &Self::Frame) -> Option<Bytes>;
+}
+
+/// Holds the messages from other shards until a shard handles them, and decides their order.
+pub trait MessageQueue<Message>: Default {
+    fn push(&mut self, from: ShardId, message: Message);
+    fn pop(&mut self) -> Option<(ShardId, Message)>;
+    fn is_empty(&self) -> bool;
+}
+
+/// For the nodes that test the simulator itself.
+#[cfg(test)]
+impl<Message> MessageQueue<Message> for VecDeque<(ShardId, Message)> {
+    fn push(&mut self, from: ShardId, message: Message) {
+        self.push_back((from, message));
+    }
+
+    fn pop(&mut self) -> Option<(ShardId, Message)> {
+        self.pop_front()
+    }
+
+    fn is_empty(&self) -> bool {
+        VecDeque::is_empty(self)
+    }
 }
 
 /// How a process ends.

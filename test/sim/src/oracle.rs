@@ -287,7 +287,8 @@ impl Oracle {
     /// Checks that a replica ends up with the committed records of a partition.
     pub fn holds(
         &mut self,
-        (replica, log_start): (NodeId, Offset),
+        replica: NodeId,
+        log_start: Offset,
         topic_partition: &TopicPartition,
         records: &BTreeMap<Offset, Id>,
     ) {
@@ -382,7 +383,8 @@ impl Oracle {
     pub fn acknowledged(
         &mut self,
         now: Timestamp,
-        (topic_partition, offset): (&TopicPartition, Option<Offset>),
+        topic_partition: &TopicPartition,
+        offset: Option<Offset>,
         id: Id,
         by_all: bool,
     ) {

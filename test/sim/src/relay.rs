@@ -9,7 +9,7 @@ use bytes::{Buf, BufMut, Bytes, BytesMut};
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::rc::Rc;
-use types::{Instant, Now, Rng};
+use types::{Instant, Now, Rng, ShardId};
 
 const PROCESSES: usize = 3;
 /// The first byte of a request from another process. A client's request starts with the target process instead.
@@ -110,6 +110,7 @@ impl Node for Relay {
     type Job = ();
     type Done = ();
     type Message = ();
+    type Inbox = VecDeque<(ShardId, ())>;
     type Frame = Bytes;
 
     fn handle(&mut self, now: Now, input: InputOf<Self>, out: &mut Vec<OutputOf<Self>>) {

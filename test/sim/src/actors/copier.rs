@@ -25,15 +25,17 @@ pub struct Copier {
     has_subscribed: bool,
 }
 
+/// The clients of a copier, and their topics.
+pub struct Pipeline {
+    pub consumer: Recipe,
+    pub from: Text,
+    pub producer: ProducerRecipe,
+    pub to: Text,
+}
+
 impl Copier {
-    pub fn new(
-        actor: usize,
-        id: Text,
-        (recipe, producer): (Recipe, ProducerRecipe),
-        ledger: SharedLedger,
-        (from, to): (Text, Text),
-        seed: u64,
-    ) -> Copier {
+    pub fn new(actor: usize, id: Text, pipeline: Pipeline, ledger: SharedLedger, seed: u64) -> Copier {
+        let Pipeline { consumer: recipe, from, producer, to } = pipeline;
         let mut rng = Rng::new(seed);
         let reader = Host::beside(Consumer::new(recipe(&mut rng)), 1);
         let transactor = Transactor::new(actor, id, producer, ledger.clone(), &mut rng);
@@ -136,7 +138,9 @@ impl Copier {
                 ConsumerEvent::Stuck { partition: topic_partition, position, code } => super::retry_stuck(
                     &mut self.reader.engine,
                     now,
-                    (topic_partition, position, code),
+                    topic_partition,
+                    position,
+                    code,
                     self.ledger.borrow().has_damage,
                 ),
                 ConsumerEvent::Refused { code, .. } => panic!("a copier is refused: {code}"),

@@ -149,7 +149,7 @@ impl GroupMember {
                     self.positions.remove(&topic_partition);
                 }
                 ConsumerEvent::Stuck { partition: topic_partition, position, code } => {
-                    super::retry_stuck(&mut self.host.engine, now, (topic_partition, position, code), oracle.has_damage)
+                    super::retry_stuck(&mut self.host.engine, now, topic_partition, position, code, oracle.has_damage)
                 }
                 ConsumerEvent::NoOffset { partition: topic_partition }
                 | ConsumerEvent::Truncated { partition: topic_partition, .. } => {

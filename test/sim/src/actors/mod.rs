@@ -53,7 +53,7 @@ mod writer;
 
 pub use admin::{Administrator, NewTopic, create};
 pub use auditor::Auditor;
-pub use copier::Copier;
+pub use copier::{Copier, Pipeline};
 pub use finalizer::Finalizer;
 pub use inspector::Inspector;
 pub(crate) use inspector::LEADERLESS_MS;
@@ -134,7 +134,9 @@ pub fn options(rng: &mut Rng, hosts: &[String]) -> client::Options {
 fn retry_stuck(
     consumer: &mut Consumer,
     now: Now,
-    (partition, position, code): (TopicPartition, Offset, ErrorCode),
+    partition: TopicPartition,
+    position: Offset,
+    code: ErrorCode,
     has_damage: bool,
 ) {
     assert!(

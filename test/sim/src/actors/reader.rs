@@ -81,7 +81,7 @@ impl Reader {
         }
         while let Some(event) = self.host.engine.poll_event() {
             if let ConsumerEvent::Stuck { partition: topic_partition, position, code } = event {
-                super::retry_stuck(&mut self.host.engine, now, (topic_partition, position, code), ledger.has_damage);
+                super::retry_stuck(&mut self.host.engine, now, topic_partition, position, code, ledger.has_damage);
             }
         }
     }

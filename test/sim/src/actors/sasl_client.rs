@@ -57,7 +57,7 @@ pub struct SaslClient {
 }
 
 impl SaslClient {
-    pub fn new(user: String, script: Script, kerberos: FakeKerberos, (start, seed): (Instant, u64)) -> SaslClient {
+    pub fn new(user: String, script: Script, kerberos: FakeKerberos, start: Instant, seed: u64) -> SaslClient {
         let mut rng = Rng::new(seed);
         let unsent = requests(&user, script, u8::try_from(rng.below(30)).expect("small")).into();
         let state = Rc::new(Cell::new(State::New));

@@ -203,7 +203,7 @@ impl Sender {
             Ok(place) => {
                 let by_all = self.acks == Acks::All;
                 let topic_partition = (topic, place.partition);
-                oracle.acknowledged(now.wall, (&topic_partition, place.offset), id, by_all);
+                oracle.acknowledged(now.wall, &topic_partition, place.offset, id, by_all);
                 if self.is_probe {
                     let newest = oracle.taken.entry(topic_partition).or_default();
                     *newest = sent_at.max(*newest);

@@ -296,7 +296,7 @@ impl TieredClient {
                 let result = response.responses[0].partition_responses.first().filter(|it| it.error_code.is_ok())?;
                 history.acknowledged += sent.len() as u64;
                 for (offset, entry) in (result.base_offset..).map(Offset).zip(sent) {
-                    history.note((&place.topic, place.partition), offset, entry);
+                    history.note(&place.topic, place.partition, offset, entry);
                     history.partitions.entry(place.partition).or_default().high_watermark = offset.next();
                 }
             }
@@ -351,8 +351,8 @@ impl TieredClient {
         };
         // `now` is that of the last act, and the response is later by less than the pace.
         let now = Timestamp(self.now.wall.0 + history.plan.pace_ms.cast_signed());
-        history.saw_start((&place.topic, place.partition), Offset(data.log_start_offset), now);
-        Some((history.fetched((&place.topic, place.partition), from, data, batches), batches.len() as u64))
+        history.saw_start(&place.topic, place.partition, Offset(data.log_start_offset), now);
+        Some((history.fetched(&place.topic, place.partition, from, data, batches), batches.len() as u64))
     }
 
     fn scanned(&mut self, history: &mut History, place: Place, from: Offset, response: &FetchResponse) -> Option<()> {

@@ -66,7 +66,7 @@ impl Undeleter {
         while let Some(event) = self.reader.engine.poll_event() {
             if let ConsumerEvent::Stuck { partition, position, code } = event {
                 let has_damage = self.oracle.borrow().has_damage;
-                super::retry_stuck(&mut self.reader.engine, now, (partition, position, code), has_damage);
+                super::retry_stuck(&mut self.reader.engine, now, partition, position, code, has_damage);
             }
         }
     }

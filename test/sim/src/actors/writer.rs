@@ -27,7 +27,8 @@ impl Writer {
         id: Text,
         recipe: ProducerRecipe,
         ledger: SharedLedger,
-        (topic, partitions): (Text, u64),
+        topic: Text,
+        partitions: u64,
         seed: u64,
     ) -> Writer {
         let mut rng = Rng::new(seed);

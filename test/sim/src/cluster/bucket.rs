@@ -13,7 +13,7 @@ impl Cluster {
         if !self.has(Part::Tiering) {
             return Vec::new();
         }
-        let mut settings = remote_settings(&mut self.scenario.rng, (1 << 40, 1 << 40));
+        let mut settings = remote_settings(&mut self.scenario.rng, 1 << 40, 1 << 40);
         for (_, value) in settings.iter_mut().filter(|(name, _)| name == GRACE && self.has(Part::Undelete)) {
             *value = super::undelete::GRACE_MS.to_string();
         }

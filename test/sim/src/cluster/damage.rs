@@ -146,14 +146,15 @@ impl Damage {
         segment: Segment,
         is_wanted: impl Fn(i64) -> bool,
     ) -> Option<Flip> {
-        self.flip_within(world, (process, segment), CHECKED, is_wanted)
+        self.flip_within(world, process, segment, CHECKED, is_wanted)
     }
 
     /// Flips a bit in these bytes of a batch.
     pub fn flip_within(
         &mut self,
         world: &mut Sim,
-        (process, segment): (usize, Segment),
+        process: usize,
+        segment: Segment,
         range: Range<usize>,
         is_wanted: impl Fn(i64) -> bool,
     ) -> Option<Flip> {

@@ -2,7 +2,7 @@
 
 use super::{Cluster, RECOVERY_MS, session_ms};
 use crate::actors::{
-    Copier, NewTopic, OffsetMonitor, ProducerRecipe, Reader, Recipe, Writer, options, poll_interval_ms,
+    Copier, NewTopic, OffsetMonitor, Pipeline, ProducerRecipe, Reader, Recipe, Writer, options, poll_interval_ms,
 };
 use crate::ledger::SharedLedger;
 use crate::mix::Part;
@@ -121,15 +121,26 @@ impl Cluster {
         for actor in 0..writers {
             let id = Text::from(format!("w{}", rng.below(ids)));
             let recipe = producer(hosts, &id, rng.one_in(3));
-            let place = (from.clone(), partitions);
-            world.add_actor(Box::new(Writer::new(actor, id, recipe, ledger.clone(), place, rng.next_u64())));
+            world.add_actor(Box::new(Writer::new(
+                actor,
+                id,
+                recipe,
+                ledger.clone(),
+                from.clone(),
+                partitions,
+                rng.next_u64(),
+            )));
         }
         let group = Text::from("copiers");
         for number in 0..1 + usize::try_from(rng.below(3)).expect("small") {
             let id = Text::from(format!("c{number}"));
-            let recipes = (reader(hosts, Some(&group)), producer(hosts, &id, rng.one_in(4)));
-            let topics = (from.clone(), to.clone());
-            let copier = Copier::new(writers + number, id, recipes, ledger.clone(), topics, rng.next_u64());
+            let pipeline = Pipeline {
+                consumer: reader(hosts, Some(&group)),
+                from: from.clone(),
+                producer: producer(hosts, &id, rng.one_in(4)),
+                to: to.clone(),
+            };
+            let copier = Copier::new(writers + number, id, pipeline, ledger.clone(), rng.next_u64());
             world.add_actor(Box::new(copier));
         }
         for _ in 0..1 + rng.below(2) {

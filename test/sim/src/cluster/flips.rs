@@ -105,7 +105,7 @@ impl Cluster {
         let mut wanted = Vec::from_iter(batches(&segment.bytes).map(|(header, batch)| (header.base_offset.0, batch)));
         wanted.retain(|(_, batch)| copies.contains(batch) || !needs_copy && record::crc_matches(batch));
         let wanted = BTreeSet::from_iter(wanted.into_iter().map(|(offset, _)| offset));
-        let flip = damage.flip_within(world, (*victim, segment), range, |offset| wanted.contains(&offset));
+        let flip = damage.flip_within(world, *victim, segment, range, |offset| wanted.contains(&offset));
         let leads = |flip: &Flip| {
             let leader = replica_dump::newest_state(world, directory(&flip.path)).and_then(|it| it.leader);
             let is_running = world.processes[*victim].first_shard().is_some();

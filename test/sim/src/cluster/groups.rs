@@ -240,9 +240,10 @@ impl Cluster {
         world.add_actor(Box::new(sender.limited(40 + rng.below(100), 400)));
         if plan.has_transactions {
             let topic = topics.iter().find(|topic| topic.name == TOPICS[1]).expect("it is set up");
-            let target = (topic.name.clone(), u64::from(topic.partitions.unsigned_abs()));
+            let (name, partitions) = (topic.name.clone(), u64::from(topic.partitions.unsigned_abs()));
             let recipe = Box::new(move |_: &mut Rng| transactional.clone());
-            let writer = Writer::new(0, Text::from_static("writer"), recipe, ledger.clone(), target, rng.next_u64());
+            let writer =
+                Writer::new(0, Text::from_static("writer"), recipe, ledger.clone(), name, partitions, rng.next_u64());
             world.add_actor(Box::new(writer.paced(300)));
         }
     }

@@ -143,7 +143,7 @@ pub fn run(scenario: Scenario, seed: u64, print: bool) -> Outcome {
     let (rng, mix) = (&mut scenario.rng, scenario.mix);
     // The monitor of the groups reads their records from every broker's disks.
     let has_groups = mix.has(Part::Groups);
-    let shape = Shape::draw(rng);
+    let shape = Shape::draw(rng, scenario.kind);
     let (count, voters) = match rng.below(16) {
         _ if mix.has(Part::Balancing) => (5, 3),
         0..5 if scenario.kind == Kind::Groups => (1, 1),
@@ -431,6 +431,7 @@ impl Cluster {
         }
         let mut world = World::new(rng.next_u64(), programs, print);
         world.may_fail = self.faults.full.is_some();
+        world.has_backlogs = self.scenario.kind == Kind::Backlog;
         world.power_loss_is_silent = rng.one_in(2);
         if rng.one_in(4) {
             world.pace.network_us = (100, 10_000);
@@ -503,6 +504,9 @@ impl Cluster {
             let step = world.now().at.plus_ms(1 + self.scenario.rng.below(often));
             self.run_until_flip(world, step);
             self.fault(world);
+            if world.has_backlogs {
+                self.overload_shards(world);
+            }
             if self.has(Part::ZooKeeper) {
                 self.zookeeper_fault(world);
             }
@@ -556,6 +560,19 @@ impl Cluster {
             18 | 19 if faults.full.is_some() => self.fill_disk(world),
             18 | 19 if faults.wipe.is_some() => self.wipe(world),
             _ => {}
+        }
+    }
+
+    /// Overloads a third of all shards, each for no longer than a stall lasts.
+    fn overload_shards(&mut self, world: &mut Sim) {
+        let (count, rng) = (self.count(), &mut self.scenario.rng);
+        for process in 0..count {
+            for shard in 0..usize::from(world.processes[process].program.shards) {
+                if rng.one_in(3) {
+                    let gap_us_max = [2_000, 20_000, 100_000][usize::try_from(rng.below(3)).expect("small")];
+                    world.overload(process, shard, 1000 * rng.below(800), gap_us_max);
+                }
+            }
         }
     }
 
@@ -830,7 +847,7 @@ impl Cluster {
                 if ![OFFSETS, TRANSACTIONS].iter().chain(others).any(|other| *topic_partition.0 == **other) {
                     let numbered = stored.iter().filter_map(|(offset, stored)| Some((*offset, stored.id?))).collect();
                     let log_start = checkpointed_start(&running.program.disks, &topic_partition);
-                    oracle.holds((node(process), log_start), &topic_partition, &numbered);
+                    oracle.holds(node(process), log_start, &topic_partition, &numbered);
                 }
             }
         }

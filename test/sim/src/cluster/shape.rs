@@ -1,5 +1,6 @@
 //! Gives some clusters more brokers and shards, and fetch sessions that divide under the simulator's light load.
 
+use crate::scenario::Kind;
 use types::Rng;
 
 #[derive(Clone, Copy, Debug, Default)]
@@ -12,7 +13,7 @@ pub(super) struct Shape {
 
 impl Shape {
     /// It takes no draw from `rng`. Large shapes are rare, because they take long.
-    pub fn draw(rng: &Rng) -> Shape {
+    pub fn draw(rng: &Rng, kind: Kind) -> Shape {
         let rng = &mut Rng::new(rng.clone().next_u64().rotate_left(29));
         let (brokers, shards) = match rng.below(200) {
             0 => (Some(30), Some(2)),
@@ -23,7 +24,10 @@ impl Shape {
             18..36 => (None, Some(5)),
             _ => (None, None),
         };
-        Shape { brokers, shards, response_bytes_max: rng.one_in(3).then(|| 16_384 << rng.below(4)) }
+        let response_bytes_max = rng.one_in(3).then(|| 16_384 << rng.below(4));
+        // A single shard has no messages from others.
+        let several = (kind == Kind::Backlog).then(|| 2 + u16::try_from(rng.below(3)).expect("small"));
+        Shape { brokers, shards: shards.or(several), response_bytes_max }
     }
 
     pub fn setting(self) -> Option<(&'static str, String)> {

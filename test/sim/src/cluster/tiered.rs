@@ -124,8 +124,8 @@ fn settings(rng: &mut Rng, count: usize) -> Vec<(String, String)> {
         ("log.retention.check.interval.ms", 100 + rng.below(300)),
     ];
     let mut all: Vec<_> = numbers.into_iter().map(|(name, value)| (name.to_owned(), value.to_string())).collect();
-    let rates = (pick(rng, &[5_000, 1 << 40, 1 << 40]), pick(rng, &[10_000, 1 << 40, 1 << 40]));
-    all.extend(remote_settings(rng, rates));
+    let (upload_rate, download_rate) = (pick(rng, &[5_000, 1 << 40, 1 << 40]), pick(rng, &[10_000, 1 << 40, 1 << 40]));
+    all.extend(remote_settings(rng, upload_rate, download_rate));
     all
 }
 
@@ -143,7 +143,7 @@ pub(super) fn attach_bucket(world: &mut Sim, rng: &mut Rng, scale: u32) -> (Arc<
     (bucket, layout)
 }
 
-pub(super) fn remote_settings(rng: &mut Rng, (upload_rate, download_rate): (u64, u64)) -> Vec<(String, String)> {
+pub(super) fn remote_settings(rng: &mut Rng, upload_rate: u64, download_rate: u64) -> Vec<(String, String)> {
     let numbers = [
         ("remote.fetch.max.wait.ms", 20 + rng.below(200)),
         ("remote.log.manager.task.interval.ms", 200 + rng.below(400)),
@@ -222,9 +222,10 @@ impl Cluster {
                 delivery_timeout_ms: 4000,
                 ..ProducerOptions::default()
             };
-            let target = (Text::from_static(TIERED), u64::from(self.scenario.topics[0].partitions.unsigned_abs()));
+            let (topic, partitions) =
+                (Text::from_static(TIERED), u64::from(self.scenario.topics[0].partitions.unsigned_abs()));
             let recipe = Box::new(move |_: &mut Rng| options.clone());
-            let writer = Writer::new(0, id, recipe, ledger.clone(), target, self.scenario.rng.next_u64());
+            let writer = Writer::new(0, id, recipe, ledger.clone(), topic, partitions, self.scenario.rng.next_u64());
             world.add_actor(Box::new(writer.paced(150)));
         }
     }
@@ -353,7 +354,7 @@ fn audit(world: &mut Sim, history: &SharedHistory) -> Audit {
 fn check_audit(history: &History, audit: &Audit) {
     for (partition, topic) in history.live.iter().filter(|(_, topic)| !topic.starts_with("__")) {
         let scan = &audit.scans[partition];
-        history.check_scan((topic, *partition), scan);
+        history.check_scan(topic, *partition, scan);
         if topic == TIERED && partition.partition.0 == 0 && !history.plan.is_lossy {
             let committed = audit.committed.unwrap_or(Offset::NONE);
             assert!(committed <= scan.high_watermark, "the group's offset {committed} is beyond the end {}", scan.end);

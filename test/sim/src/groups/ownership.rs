@@ -50,7 +50,7 @@ pub struct Ownership {
 
 impl Ownership {
     /// A new process takes the slot.
-    pub fn start(&mut self, now: Instant, slot: usize, (group, group_type): (Text, GroupType), id: Text) {
+    pub fn start(&mut self, now: Instant, slot: usize, group: Text, group_type: GroupType, id: Text) {
         let view = View {
             group,
             group_type,

@@ -99,8 +99,8 @@ impl Faults {
             9 if rng.one_in(3) => own.into_iter().for_each(|victim| self.crash(world, run, victim)),
             10 if own.iter().all(|it| world.processes[*it].is_up()) => world.stop(victim),
             11 => self.sever(world, vec![victim], own, until),
-            12 => self.cut(world, (until, victim, neighbor)),
-            13 => self.cut(world, (until, victim, distant)),
+            12 => self.cut(world, until, victim, neighbor),
+            13 => self.cut(world, until, victim, distant),
             14 => self.sever(world, vec![victim], remote, until),
             15 if rng.one_in(2) => self.sever(world, own, remote, until),
             _ => {}
@@ -126,12 +126,12 @@ impl Faults {
 
     fn sever(&mut self, world: &mut Sim, some: Vec<usize>, others: Vec<usize>, until: Instant) {
         for (one, other) in some.into_iter().flat_map(|one| others.iter().map(move |other| (one, *other))) {
-            self.cut(world, (until, one, other));
-            self.cut(world, (until, other, one));
+            self.cut(world, until, one, other);
+            self.cut(world, until, other, one);
         }
     }
 
-    fn cut(&mut self, world: &mut Sim, (until, from, to): (Instant, usize, usize)) {
+    fn cut(&mut self, world: &mut Sim, until: Instant, from: usize, to: usize) {
         if !self.cuts.iter().any(|it| (it.1, it.2) == (from, to)) {
             world.cut(Process(from), Process(to));
             self.cuts.push((until, from, to));

@@ -235,7 +235,7 @@ async fn write(Link { run, source, .. }: &Link, name: &TopicPartition, batches: 
 async fn set(Link { run, source, .. }: &Link, name: &TopicPartition, value: Option<&str>) {
     let attempt = async || {
         let writer = Writer::start(run, &source.site, Guarantee::Idempotent).await?;
-        writer.send_entry(name, ("single".to_owned(), value.map(str::to_owned)), String::new()).await?;
+        writer.send_entry(name, "single".to_owned(), value.map(str::to_owned), String::new()).await?;
         writer.flush().await
     };
     run.until("write", attempt).await;

@@ -152,7 +152,7 @@ impl Observer {
         Ok(positions)
     }
 
-    pub async fn commit(&self, group: &str, name: &TopicPartition, (offset, metadata): (i64, Text)) -> Attempt<()> {
+    pub async fn commit(&self, group: &str, name: &TopicPartition, offset: i64, metadata: Text) -> Attempt<()> {
         let alter = AlterOffsets {
             group: group.into(),
             offsets: [(name.clone(), Offset(offset))].into(),

@@ -93,6 +93,7 @@ impl Node for MirrorShard {
     type Job = Work;
     type Done = Done;
     type Message = Note;
+    type Inbox = broker::Inbox;
     type Frame = ResponseFrame;
 
     fn handle(&mut self, now: Now, input: InputOf<Self>, out: &mut Vec<OutputOf<Self>>) {
@@ -254,7 +255,7 @@ impl Transport for SimulatedTransport {
         Box::pin(async move {
             let mut result = pool.call(target, request.clone(), timeout_ms).await;
             if let (Some(source), Ok(response)) = (source, &mut result) {
-                source.quirks.alter((runtime.now().at, source.faults_until.get()), &request, response);
+                source.quirks.alter(runtime.now().at, source.faults_until.get(), &request, response);
             }
             result.map_err(|failure| {
                 let is_unsupported = failure == Failure::Unsupported;

@@ -19,7 +19,7 @@ impl Quirks {
         Quirks { silence_ms: rng.one_in(4).then(|| rng.below(SILENCE_MS_MAX)), is_redpanda: rng.one_in(5) }
     }
 
-    pub fn alter(&self, (now, faults_until): (Instant, Instant), request: &Request, response: &mut Response) {
+    pub fn alter(&self, now: Instant, faults_until: Instant, request: &Request, response: &mut Response) {
         match (request, response) {
             (Request::Fetch(request), Response::Fetch(response))
                 if self.silence_ms.is_some_and(|ms| faults_until <= now && now < faults_until.plus_ms(ms)) =>

@@ -66,7 +66,7 @@ pub fn start(run: &Rc<Run>, site: &Rc<Site>, spared: Option<&'static str>) -> Ta
     let tasks = Tasks::default();
     for guarantee in [Guarantee::Plain, Guarantee::Idempotent, Guarantee::Transactional("writer")] {
         let site = site.clone();
-        tasks.repeat(run, 200, async move |run, tasks| produce(run, &site, tasks, (guarantee, spared)).await);
+        tasks.repeat(run, 200, async move |run, tasks| produce(run, &site, tasks, guarantee, spared).await);
     }
     for group in GROUPS {
         let observer = Observer::new(&run.runtime, site);
@@ -80,7 +80,8 @@ async fn produce(
     run: &Rc<Run>,
     site: &Rc<Site>,
     tasks: &Tasks,
-    (guarantee, spared): (Guarantee, Option<&str>),
+    guarantee: Guarantee,
+    spared: Option<&str>,
 ) -> Attempt<()> {
     let (runtime, writer) = (&run.runtime, Writer::start(run, site, guarantee).await?);
     let is_transactional = matches!(guarantee, Guarantee::Transactional(_));
@@ -127,12 +128,12 @@ pub async fn process(
                 writer.send(&runtime.pick(&site.partitions(OUTPUT)), result_label(group, &name, *offset)).await?;
             }
             writer.flush().await?;
-            let position = (next, Text::from(format!("before {next}")));
+            let metadata = Text::from(format!("before {next}"));
             match is_exact {
-                true => writer.commit(group, &name, position.clone()).await?,
-                false => observer.commit(group, &name, position.clone()).await?,
+                true => writer.commit(group, &name, next, metadata.clone()).await?,
+                false => observer.commit(group, &name, next, metadata.clone()).await?,
             }
-            positions.insert(name, position);
+            positions.insert(name, (next, metadata));
             run.count(|it| (it.consumed, it.committed) = (it.consumed + records.len() as u64, it.committed + 1));
         }
         if is_done() {
@@ -222,13 +223,14 @@ impl Writer {
         }
         let prefix = if has_schema { format!("{SCHEMA_PREFIX}{}", char::from(schemas.get())) } else { String::new() };
         let value = (!runtime.one_in(4)).then(|| format!("{prefix}value of {label}"));
-        self.send_entry(name, (runtime.below(6).to_string(), value), label).await
+        self.send_entry(name, runtime.below(6).to_string(), value, label).await
     }
 
     pub async fn send_entry(
         &self,
         (topic, index): &TopicPartition,
-        (key, value): (String, Option<String>),
+        key: String,
+        value: Option<String>,
         label: String,
     ) -> Attempt<()> {
         let record = ProducerRecord { topic: topic.clone(), value: value.map(Into::into), ..ProducerRecord::default() };
@@ -263,7 +265,7 @@ impl Writer {
         self.producer.with(|it, _| it.begin_transaction()).map_err(text)
     }
 
-    async fn commit(&self, group: &str, name: &TopicPartition, (offset, metadata): (i64, Text)) -> Attempt<()> {
+    async fn commit(&self, group: &str, name: &TopicPartition, offset: i64, metadata: Text) -> Attempt<()> {
         let offsets = [(name.clone(), OffsetAndMetadata { offset: Offset(offset), leader_epoch: None, metadata })];
         let group =
             GroupMetadata { group_id: group.into(), generation: -1, member_id: Text::default(), instance_id: None };

@@ -80,11 +80,13 @@ pub enum Kind {
     Liveness,
     /// Two clusters with a mirror link, which is promoted, failed over, reversed or stopped.
     Mirror,
+    /// A cluster whose shards are often overloaded, so that their inboxes reorder and merge messages.
+    Backlog,
 }
 
 impl Kind {
     /// Every kind, with its name on the command line.
-    pub const ALL: [(Kind, &str); 22] = [
+    pub const ALL: [(Kind, &str); 23] = [
         (Kind::Calm, "calm"),
         (Kind::Kills, "kill"),
         (Kind::PowerLosses, "power"),
@@ -107,6 +109,7 @@ impl Kind {
         (Kind::Balancer, "balancer"),
         (Kind::Liveness, "liveness"),
         (Kind::Mirror, "mirror"),
+        (Kind::Backlog, "backlog"),
     ];
 
     #[must_use]
@@ -139,6 +142,12 @@ impl Kind {
                 .find(|mix| cluster::allows_flips(*mix))
                 .expect("it is endless"),
             Kind::Balancer => Mix::of(&[Part::Records, Part::Balancing]).with(Part::Transactions, rng.one_in(3)),
+            Kind::Backlog => match rng.below(4) {
+                0 => Kind::Cluster.mix(rng),
+                1 => Kind::Exact.mix(rng),
+                2 => Kind::Groups.mix(rng),
+                _ => Kind::Combined.mix(rng),
+            },
             Kind::Liveness => Mix::of(&[Part::Records]).with(Part::ZooKeeper, rng.one_in(7)),
         }
     }
@@ -376,7 +385,7 @@ impl Scenario {
             let options = self.producer_options();
             let sender = Sender::new(number, options, self.oracle.clone(), topics, self.rng.next_u64());
             world.add_actor(Box::new(
-                if self.kind.is_combined() || matches!(self.kind, Kind::Cluster | Kind::Balancer) {
+                if self.kind.is_combined() || matches!(self.kind, Kind::Cluster | Kind::Balancer | Kind::Backlog) {
                     sender.lasting()
                 } else {
                     sender
@@ -436,7 +445,7 @@ impl Scenario {
             acks,
             // A record acknowledged only by the leader may be lost with it, which leaves a gap in the sequence numbers.
             idempotent: idempotent
-                && (!(self.kind.is_combined() || matches!(self.kind, Kind::Cluster | Kind::Balancer))
+                && (!(self.kind.is_combined() || matches!(self.kind, Kind::Cluster | Kind::Balancer | Kind::Backlog))
                     || acks == Acks::All),
             linger_ms: rng.below(20),
             batch_bytes: usize::try_from(200 + rng.below(2000)).expect("small"),
@@ -587,7 +596,8 @@ impl Scenario {
             | Kind::Headers
             | Kind::Balancer
             | Kind::Liveness
-            | Kind::Mirror => None,
+            | Kind::Mirror
+            | Kind::Backlog => None,
         };
         if let Some(crash) = last.filter(|_| self.rng.one_in(2)) {
             world.crash(0, crash);

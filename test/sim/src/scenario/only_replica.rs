@@ -152,7 +152,7 @@ impl Run {
             // A segment with known damage keeps a digest of its other batches.
             let is_spared = has_no_digest
                 && self.damaged.range(self.offsets_of(path)).next().is_none()
-                && moves_within_gap(bytes, self.offsets_of(path), (position, mask));
+                && moves_within_gap(bytes, self.offsets_of(path), position, mask);
             types::mark!("flip-within-gap-spared", is_spared);
             if !is_spared {
                 self.world.trace.say(self.world.now().at, format_args!("{path} gets damage {kind} at {position}"));
@@ -261,7 +261,7 @@ impl Run {
 }
 
 /// Whether the flip changes a base offset and leaves all batches in order within `offsets`. Only a digest could show that (F7).
-fn moves_within_gap(segment: &[u8], offsets: std::ops::Range<i64>, (position, mask): (usize, u8)) -> bool {
+fn moves_within_gap(segment: &[u8], offsets: std::ops::Range<i64>, position: usize, mask: u8) -> bool {
     let (mut flipped, mut start, mut after, mut is_moved) = (segment.to_vec(), 0, offsets.start, false);
     flipped[position] ^= mask;
     for (header, batch) in Batches::new(&flipped).map_while(Result::ok) {

@@ -44,7 +44,7 @@ impl Clients {
         for script in SCRIPTS {
             let (user, kerberos) = (format!("user-{}", self.0.len()), world.processes[0].program.kerberos.clone());
             let start = world.now().at.plus_ms(delay_ms + world.rng.below(50));
-            let client = SaslClient::new(user.clone(), script, kerberos, (start, world.rng.next_u64()));
+            let client = SaslClient::new(user.clone(), script, kerberos, start, world.rng.next_u64());
             self.0.push((user, client.state.clone()));
             world.add_actor(Box::new(client));
         }

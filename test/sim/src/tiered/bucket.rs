@@ -242,7 +242,7 @@ impl FaultyBucket {
                     let index = Index::decode(&index).expect("an index is valid");
                     let parts = (0..segment.parts).map(|part| read(&keys.part(segment, part)));
                     parts.for_each(|part| {
-                        uploads.add((&manifest, &is_reopened), segment.id.term.leader_epoch, &index, &part)
+                        uploads.add(&manifest, &is_reopened, segment.id.term.leader_epoch, &index, &part)
                     });
                 }
                 live.extend(keys.all(segment));
@@ -280,7 +280,8 @@ impl Uploads {
 
     fn add(
         &mut self,
-        (manifest, is_reopened): (&Manifest, &dyn Fn(Offset) -> bool),
+        manifest: &Manifest,
+        is_reopened: &dyn Fn(Offset) -> bool,
         uploader_epoch: LeaderEpoch,
         index: &Index,
         batches: &[u8],

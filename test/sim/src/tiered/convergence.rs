@@ -87,7 +87,7 @@ impl History {
             {
                 problems.push(format!("{directory} has remote records"));
             }
-            let problem = self.replica_problem((topic, *partition), scan, &segments);
+            let problem = self.replica_problem(topic, *partition, scan, &segments);
             problems.extend(problem.map(|problem| format!("{directory} {problem}")));
         }
         problems
@@ -95,7 +95,8 @@ impl History {
 
     fn replica_problem(
         &self,
-        (topic, partition): (&str, TopicPartition),
+        topic: &str,
+        partition: TopicPartition,
         scan: &Scan,
         segments: &BTreeMap<Offset, &[u8]>,
     ) -> Option<String> {

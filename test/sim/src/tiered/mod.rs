@@ -190,7 +190,7 @@ impl History {
         }
     }
 
-    pub fn note(&mut self, (topic, partition): (&str, TopicPartition), offset: Offset, entry: Entry) {
+    pub fn note(&mut self, topic: &str, partition: TopicPartition, offset: Offset, entry: Entry) {
         let history = self.partitions.entry(partition).or_default();
         let last = history.last_offsets.entry(entry.key).or_default();
         *last = offset.max(*last);
@@ -203,7 +203,8 @@ impl History {
     /// Checks the response to a `read_committed` fetch at `from`, and returns its records.
     pub fn fetched(
         &mut self,
-        (topic, partition): (&Text, TopicPartition),
+        topic: &Text,
+        partition: TopicPartition,
         from: Offset,
         data: &PartitionData,
         batches: &Bytes,
@@ -227,7 +228,7 @@ impl History {
                 "{title} skips from {next} to {offset}"
             );
             let is_aborted = entry.is_transactional && aborted.iter().any(is_of_batch);
-            self.note((topic, partition), offset, entry);
+            self.note(topic, partition, offset, entry);
             let uploaded = bucket.state().partitions.get(&partition).and_then(|it| it.records.get(&offset).copied());
             // A deposed leader may still serve what an unclean election has replaced.
             let may_be_stale = self.plan.is_lossy && self.audit.is_none();
@@ -252,7 +253,7 @@ impl History {
     }
 
     /// The log start offset rises only by DeleteRecords and retention, which counts from the arrival of a backfill.
-    pub fn saw_start(&mut self, (topic, partition): (&str, TopicPartition), start: Offset, now: Timestamp) {
+    pub fn saw_start(&mut self, topic: &str, partition: TopicPartition, start: Offset, now: Timestamp) {
         let history = self.partitions.entry(partition).or_default();
         history.start = history.start.max(start);
         if start <= history.deleted_before {
@@ -271,7 +272,7 @@ impl History {
     }
 
     /// Every retained record that was acknowledged, read or uploaded is in the scan.
-    pub fn check_scan(&self, (topic, partition): (&str, TopicPartition), scan: &Scan) {
+    pub fn check_scan(&self, topic: &str, partition: TopicPartition, scan: &Scan) {
         let (title, state) = (format!("{topic}-{}", partition.partition), self.bucket.state());
         let history = &self.partitions[&partition];
         let uploaded = state.partitions.get(&partition).into_iter().flat_map(|it| &it.records);

@@ -47,12 +47,13 @@ impl<P: Program, A: Actor> World<P, A> {
         let server = &self.processes[process];
         let (run, count) = (server.run, server.shards.len());
         let shard = shard_id(usize::try_from(self.rng.below(count as u64)).expect("below a usize"));
-        let id = self.network.open(caller, link, Endpoint { process, run, shard }, self.at);
+        let endpoint = Endpoint { process, run, shard };
+        let id = self.network.open(caller, link, endpoint, self.at);
         let peer = match caller {
             Caller::Client(actor) => self.actors[actor].actor.address(),
             Caller::Shard(endpoint) => Self::host(endpoint.process).parse().expect("hosts are addresses here"),
         };
-        self.plan_shard((process, run, shard), at, Happening::Input(Input::Opened { connection: id, peer }));
+        self.plan_shard(endpoint, at, Happening::Input(Input::Opened { connection: id, peer }));
         let back = Instant(at.0 + self.network_delay());
         if let Some(known) = self.network.get(id) {
             known.opened = at;
@@ -163,7 +164,7 @@ impl<P: Program, A: Actor> World<P, A> {
         }
     }
 
-    pub(super) fn deliver_to_shard(&mut self, (process, shard): (usize, ShardId), id: ConnId, end: End, what: Arrival) {
+    pub(super) fn deliver_to_shard(&mut self, process: usize, shard: ShardId, id: ConnId, end: End, what: Arrival) {
         match (end, what) {
             (End::Called, Arrival::Bytes(bytes)) => self.requests_arrive(id, &bytes),
             (End::Caller, Arrival::Bytes(bytes)) => self.responses_arrive(id, &bytes),
@@ -275,7 +276,7 @@ impl<P: Program, A: Actor> World<P, A> {
     }
 
     /// Writes a response to the socket, usually at once and sometimes after a delay, as with a slow reader.
-    pub(super) fn write(&mut self, (process, run, shard): (usize, u64, ShardId), id: ConnId, frame: Option<Frame<P>>) {
+    pub(super) fn write(&mut self, endpoint: Endpoint, id: ConnId, frame: Option<Frame<P>>) {
         let wait = if self.rng.one_in(4) { self.network_delay() } else { 0 };
         let now = self.at;
         let Some(known) = self.network.get(id) else { return };
@@ -285,7 +286,7 @@ impl<P: Program, A: Actor> World<P, A> {
         known.writes += 1;
         known.write = known.write.max(Instant(now.0 + wait));
         let at = known.write;
-        self.plan_shard((process, run, shard), at, Happening::Write(id, frame));
+        self.plan_shard(endpoint, at, Happening::Write(id, frame));
     }
 
     pub(super) fn written(&mut self, id: ConnId, frame: Option<&Frame<P>>) {

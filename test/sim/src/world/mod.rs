@@ -1,8 +1,9 @@
 //! The event loop over processes, clients, the network and the clock.
 //!
-//! Offers faults (`reset`, `crash`, `stall`, `cut`); the scenario decides when to inject them.
+//! Offers faults (`reset`, `crash`, `stall`, `overload`, `cut`); the scenario decides when to inject them.
 
 mod connections;
+mod inboxes;
 mod partitions;
 mod shards;
 mod zookeeper;
@@ -13,6 +14,7 @@ use crate::network::{Arrival, Caller, End, Network, Place};
 use crate::node::{ConnId, Crash, InputOf, Node, OutputOf, Program, Ticket};
 use crate::schedule::Schedule;
 use crate::trace::Trace;
+use inboxes::Overload;
 use std::collections::{BTreeMap, VecDeque};
 use std::fmt;
 use types::{Instant, Now, Rng, ShardId, Timestamp};
@@ -55,6 +57,10 @@ impl Default for Pace {
 /// An event for one shard.
 enum Happening<N: Node> {
     Input(InputOf<N>),
+    /// A message from this shard reaches the inbox.
+    Message(ShardId, N::Message),
+    /// The shard takes messages from its inbox.
+    InboxTurn,
     /// A timer, which is ignored unless it is the one scheduled last.
     Wake(Instant),
     /// An arrival at the shard's end of a connection.
@@ -118,8 +124,12 @@ enum Event<N: Node> {
     Knock(Knock),
 }
 
-struct ShardRoom<N: Node> {
+struct ShardSlot<N: Node> {
     node: N,
+    inbox: N::Inbox,
+    /// A `Happening::InboxTurn` is scheduled.
+    has_inbox_turn: bool,
+    overload: Option<Overload>,
     wake: Option<Instant>,
     /// The events that queue up while the shard's thread is stalled.
     stalled: Option<VecDeque<Happening<N>>>,
@@ -142,7 +152,7 @@ pub struct Process<P: Program> {
     is_stopping: bool,
     /// Its machine is powered off, so connection attempts time out instead of being refused.
     is_dark: bool,
-    shards: Vec<ShardRoom<P::Shard>>,
+    shards: Vec<ShardSlot<P::Shard>>,
     /// The jobs that wait for a frozen disk.
     frozen_jobs: Vec<(ShardId, Happening<P::Shard>)>,
     /// When the last message between two shards arrives, to keep messages in order.
@@ -173,13 +183,13 @@ impl<P: Program> Process<P> {
 
     /// `None` while it is down.
     pub fn first_shard(&self) -> Option<&P::Shard> {
-        self.shards.first().map(|room| &room.node)
+        self.shards.first().map(|slot| &slot.node)
     }
 }
 
 type Frame<P> = <<P as Program>::Shard as Node>::Frame;
 
-struct ActorRoom<A> {
+struct ActorSlot<A> {
     actor: A,
     wake: Option<Instant>,
 }
@@ -195,12 +205,14 @@ pub struct World<P: Program, A: Actor> {
     pub may_fail: bool,
     /// Whether peers detect a power loss only by timeouts. Otherwise its connections break at once.
     pub power_loss_is_silent: bool,
+    /// Whether messages wait in a shard's inbox until its next turn. Otherwise it takes each one as it arrives.
+    pub has_backlogs: bool,
     /// A part of a log line, and how many lines had it.
     counted_logs: Option<(&'static str, u64)>,
     at: Instant,
     /// The number of events at the current instant.
     at_once: u64,
-    actors: Vec<ActorRoom<A>>,
+    actors: Vec<ActorSlot<A>>,
     network: Network,
     keepers: Keepers,
     schedule: Schedule<Event<P::Shard>>,
@@ -230,6 +242,7 @@ impl<P: Program, A: Actor> World<P, A> {
             wall_skew_ms: 0,
             may_fail: false,
             power_loss_is_silent: false,
+            has_backlogs: false,
             counted_logs: None,
             at: Instant(1_000_000),
             at_once: 0,
@@ -253,7 +266,7 @@ impl<P: Program, A: Actor> World<P, A> {
     }
 
     pub fn add_actor(&mut self, actor: A) -> usize {
-        self.actors.push(ActorRoom { actor, wake: None });
+        self.actors.push(ActorSlot { actor, wake: None });
         let actor = self.actors.len() - 1;
         self.schedule.plan(self.at, Event::Actor { actor, input: ActorInput::Wake });
         actor

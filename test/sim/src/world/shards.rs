@@ -1,9 +1,9 @@
 //! Starts, drives, stalls, stops and crashes processes and their shards.
 
-use super::{Brief, Event, Happening, ShardRoom, World, shard_id};
+use super::{Brief, Event, Happening, ShardSlot, World, shard_id};
 use crate::actor::Actor;
 use crate::network::{Arrival, Caller, End, Endpoint};
-use crate::node::{Crash, Input, InputOf, Node, Output, OutputOf, Program};
+use crate::node::{Crash, Input, InputOf, MessageQueue, Node, Output, OutputOf, Program};
 use bytes::Bytes;
 use std::collections::VecDeque;
 use types::{Instant, Now, ShardId};
@@ -25,8 +25,11 @@ impl<P: Program, A: Actor> World<P, A> {
         };
         server.shards = nodes
             .into_iter()
-            .map(|node| ShardRoom {
+            .map(|node| ShardSlot {
                 node,
+                inbox: Default::default(),
+                has_inbox_turn: false,
+                overload: None,
                 wake: None,
                 stalled: None,
                 stalled_until: Instant(0),
@@ -37,7 +40,7 @@ impl<P: Program, A: Actor> World<P, A> {
         let (run, count) = (server.run, server.shards.len());
         for shard in 0..count {
             let at = self.later(self.pace.shard_us);
-            self.plan_shard((process, run, shard_id(shard)), at, Happening::Input(Input::Started));
+            self.plan_shard(Endpoint { process, run, shard: shard_id(shard) }, at, Happening::Input(Input::Started));
         }
     }
 
@@ -76,7 +79,7 @@ impl<P: Program, A: Actor> World<P, A> {
         let (run, count) = (server.run, server.shards.len());
         for shard in 0..count {
             let at = self.later(self.pace.shard_us);
-            self.plan_shard((process, run, shard_id(shard)), at, Happening::Input(Input::Stop));
+            self.plan_shard(Endpoint { process, run, shard: shard_id(shard) }, at, Happening::Input(Input::Stop));
         }
     }
 
@@ -121,7 +124,7 @@ impl<P: Program, A: Actor> World<P, A> {
         server.paused_until = Instant(0);
         let (run, count) = (server.run, server.shards.len());
         for (shard, job) in std::mem::take(&mut server.frozen_jobs) {
-            self.plan_shard((process, run, shard), self.at, job);
+            self.plan_shard(Endpoint { process, run, shard }, self.at, job);
         }
         for shard in 0..count {
             let Some(slot) = self.processes[process].shards.get_mut(shard) else { return };
@@ -175,7 +178,7 @@ impl<P: Program, A: Actor> World<P, A> {
 
     pub(super) fn plan_shard(
         &mut self,
-        (process, run, shard): (usize, u64, ShardId),
+        Endpoint { process, run, shard }: Endpoint,
         at: Instant,
         happening: Happening<P::Shard>,
     ) {
@@ -196,20 +199,36 @@ impl<P: Program, A: Actor> World<P, A> {
             let done = P::Shard::run(job);
             let run = self.processes[process].run;
             let at = if is_remote { self.after_remote_delay() } else { self.later(self.pace.shard_us) };
-            return self.plan_shard((process, run, shard), at, Happening::Input(Input::JobDone { ticket, done }));
+            return self.plan_shard(
+                Endpoint { process, run, shard },
+                at,
+                Happening::Input(Input::JobDone { ticket, done }),
+            );
+        }
+        // The sender fills the inbox, so it also grows while the receiver's thread is stalled.
+        if self.has_backlogs
+            && let Happening::Message(from, message) = happening
+        {
+            slot.inbox.push(from, message);
+            return self.plan_inbox_turn(process, shard);
         }
         if let Some(waiting) = &mut slot.stalled {
             return waiting.push_back(happening);
         }
         match happening {
             Happening::Input(input) => self.shard_input(process, shard, input),
+            Happening::Message(from, message) => {
+                slot.inbox.push(from, message);
+                self.take_inbox_turn(process, shard);
+            }
+            Happening::InboxTurn => self.take_inbox_turn(process, shard),
             Happening::Wake(at) => {
                 if slot.wake == Some(at) {
                     slot.wake = None;
                     self.shard_input(process, shard, Input::Wake);
                 }
             }
-            Happening::Arrived(connection, end, what) => self.deliver_to_shard((process, shard), connection, end, what),
+            Happening::Arrived(connection, end, what) => self.deliver_to_shard(process, shard, connection, end, what),
             Happening::Write(connection, frame) => {
                 if let Some(known) = self.network.get(connection) {
                     known.writes -= 1;
@@ -260,7 +279,7 @@ impl<P: Program, A: Actor> World<P, A> {
         if slot.wake.is_none_or(|planned| at < planned) {
             slot.wake = Some(at);
             let run = self.processes[process].run;
-            self.plan_shard((process, run, shard), at, Happening::Wake(at));
+            self.plan_shard(Endpoint { process, run, shard }, at, Happening::Wake(at));
         }
     }
 
@@ -317,8 +336,8 @@ impl<P: Program, A: Actor> World<P, A> {
             _ => self.trace.message(self.at, format_args!("{process}/{shard}   -> {}", Brief(&output))),
         }
         match output {
-            Output::Send { connection, frame } => self.write((process, run, shard), connection, Some(frame)),
-            Output::Close { connection, .. } => self.write((process, run, shard), connection, None),
+            Output::Send { connection, frame } => self.write(endpoint, connection, Some(frame)),
+            Output::Close { connection, .. } => self.write(endpoint, connection, None),
             Output::Pause { connection } => {
                 if let Some(known) = self.network.get(connection) {
                     known.paused = true;
@@ -330,7 +349,7 @@ impl<P: Program, A: Actor> World<P, A> {
                 }
                 let at = self.later(self.pace.shard_us);
                 let nothing = Arrival::Bytes(Bytes::new());
-                self.plan_shard((process, run, shard), at, Happening::Arrived(connection, End::Called, nothing));
+                self.plan_shard(endpoint, at, Happening::Arrived(connection, End::Called, nothing));
             }
             Output::Dial { link, host } => self.connect(Caller::Shard(endpoint), link, &host),
             Output::SendLink { link, frame } => self.send(Caller::Shard(endpoint), link, &frame),
@@ -338,14 +357,14 @@ impl<P: Program, A: Actor> World<P, A> {
             Output::Job { ticket, job } => {
                 let at =
                     if P::Shard::is_remote(&job) { self.after_remote_delay() } else { self.later(self.pace.job_us) };
-                self.plan_shard((process, run, shard), at, Happening::Run(ticket, job));
+                self.plan_shard(endpoint, at, Happening::Run(ticket, job));
             }
             Output::ToShard { to, message } => {
                 let drawn = self.later(self.pace.shard_us);
                 let lane = self.processes[process].lanes.entry((shard, to)).or_default();
                 *lane = drawn.max(*lane);
                 let at = *lane;
-                self.plan_shard((process, run, to), at, Happening::Input(Input::FromShard { from: shard, message }));
+                self.plan_shard(Endpoint { shard: to, ..endpoint }, at, Happening::Message(shard, message));
             }
             Output::ZooKeeper { token, operation } => self.request_zookeeper(process, token, operation),
             Output::ZooKeeperSession { is_wanted: true } => self.connect_zookeeper(process),

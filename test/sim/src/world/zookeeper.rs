@@ -2,6 +2,7 @@
 
 use super::{Event, Happening, World};
 use crate::actor::Actor;
+use crate::network::Endpoint;
 use crate::node::{Crash, Input, Program};
 use crate::zookeeper::{Backup, Ensemble, Watch};
 use broker::zookeeper_log::{self, Failure, Operation, session_of};
@@ -70,7 +71,7 @@ impl<P: Program, A: Actor> World<P, A> {
     fn notify(&mut self, process: usize, input: zookeeper_log::Input) {
         let at = self.next_arrival(process, false);
         let run = self.processes[process].run;
-        self.plan_shard((process, run, ShardId(0)), at, Happening::Input(Input::ZooKeeper(input)));
+        self.plan_shard(Endpoint { process, run, shard: ShardId(0) }, at, Happening::Input(Input::ZooKeeper(input)));
     }
 
     fn notify_watchers(&mut self, watches: Vec<Watch>) {
@@ -121,7 +122,7 @@ impl<P: Program, A: Actor> World<P, A> {
                     let at = self.later(LATE_US).max(self.next_arrival(process, false));
                     self.keepers.lanes.insert((process, false), at);
                     let expired = Input::ZooKeeper(zookeeper_log::Input::Expired);
-                    self.plan_shard((process, run, ShardId(0)), at, Happening::Input(expired));
+                    self.plan_shard(Endpoint { process, run, shard: ShardId(0) }, at, Happening::Input(expired));
                     self.schedule.plan(Instant(at.0 + 1_000), Event::Knock(Knock::Open { process, run }));
                 }
             }

@@ -7,7 +7,8 @@ fn run(kind: Kind, seed: u64) -> Counts {
     let outcome = attempt(seed, Some(kind), seed == 0, false).unwrap_or_else(|failed| panic!("{}", failed.line()));
     let counts = outcome.counts;
     // Only share groups need records.
-    let is_active = counts.sent > 0 || matches!(kind, Kind::Groups | Kind::Combined) && counts.assigned > 0;
+    let is_active =
+        counts.sent > 0 || matches!(kind, Kind::Groups | Kind::Combined | Kind::Backlog) && counts.assigned > 0;
     assert!(is_active && counts.acknowledged + counts.failed == counts.sent, "seed {seed}: {counts:?}");
     counts
 }

@@ -152,7 +152,7 @@ impl Member {
                 .then(|| ShareConsumer::new(group.clone(), id.clone(), rng.next_u64())),
             ..Process::default()
         };
-        self.ownership().start(now, slot, (group, group_type), id);
+        self.ownership().start(now, slot, group, group_type, id);
         self.connection.host.engine.learn(now);
         self.subscribe(now);
     }
@@ -251,7 +251,7 @@ impl Member {
             }
         } else if let Some(consumer) = &mut self.process.consumer {
             let (cluster, history) = (&mut self.connection.host.engine, &mut self.history.borrow_mut());
-            consumer.receive(now, (call, result), is_lost, (cluster, history));
+            consumer.receive(now, call, result, is_lost, cluster, history);
         }
     }
 
@@ -267,7 +267,7 @@ impl Member {
         let process = &mut self.process;
         if let Some(consumer) = &mut process.consumer {
             let assigned = if process.is_leaving { &Assignment::new() } else { &process.owned };
-            consumer.advance(now, assigned, (&mut self.connection.host.engine, &mut self.history.borrow_mut()));
+            consumer.advance(now, assigned, &mut self.connection.host.engine, &mut self.history.borrow_mut());
         }
         if self.next_request().is_some_and(|at| at <= now) {
             self.send_request(now);

@@ -33,8 +33,6 @@ const EXPECTED: [ErrorCode; 13] = [
     ErrorCode::KAFKA_STORAGE_ERROR,
 ];
 
-type Context<'a> = (&'a mut Cluster, &'a mut History);
-
 /// An acknowledgement of one offset, and the index of its delivery in the history.
 struct Ack {
     offset: i64,
@@ -49,6 +47,7 @@ struct Held {
 }
 
 struct Pending {
+    node: NodeId,
     call: Call,
     sent_at: Instant,
     epoch: i32,
@@ -113,7 +112,7 @@ impl ShareConsumer {
         }
     }
 
-    pub fn advance(&mut self, now: Instant, assigned: &Assignment, (cluster, history): Context) {
+    pub fn advance(&mut self, now: Instant, assigned: &Assignment, cluster: &mut Cluster, history: &mut History) {
         let mut wanted: BTreeMap<NodeId, BTreeSet<TopicPartition>> = BTreeMap::new();
         for topic_partition in assigned {
             cluster.want(now, &topic_partition.0);
@@ -129,7 +128,7 @@ impl ShareConsumer {
                 if session.epoch == 0 && wanted.is_none() {
                     continue;
                 }
-                self.send(now, (node, &mut session), wanted, (cluster, history));
+                self.send(now, node, &mut session, wanted, cluster, history);
             }
             self.sessions.insert(node, session);
         }
@@ -138,11 +137,12 @@ impl ShareConsumer {
     fn send(
         &mut self,
         now: Instant,
-        target: (NodeId, &mut Session),
+        node: NodeId,
+        session: &mut Session,
         wanted: Option<BTreeSet<TopicPartition>>,
-        context: Context,
+        cluster: &mut Cluster,
+        history: &mut History,
     ) {
-        let ((node, session), (cluster, history)) = (target, context);
         if session.epoch == 0 {
             session.id = history.share(&self.group).open_session();
         }
@@ -164,7 +164,7 @@ impl ShareConsumer {
             }
         };
         let call = cluster.call(now, Target::Node(node), request);
-        session.pending = Some(Pending { call, sent_at: now, epoch, acquires, acks });
+        session.pending = Some(Pending { node, call, sent_at: now, epoch, acquires, acks });
     }
 
     fn due_acks(
@@ -287,11 +287,12 @@ impl ShareConsumer {
     pub fn receive(
         &mut self,
         now: Instant,
-        result: (Call, Result<Response, Failure>),
+        call: Call,
+        result: Result<Response, Failure>,
         is_lost: bool,
-        context: Context,
+        cluster: &mut Cluster,
+        history: &mut History,
     ) {
-        let ((call, result), (cluster, history)) = (result, context);
         let is_pending = |session: &Session| session.pending.as_ref().is_some_and(|pending| pending.call == call);
         let Some(node) = self.sessions.iter().find(|(_, session)| is_pending(session)).map(|(node, _)| *node) else {
             return;
@@ -300,7 +301,7 @@ impl ShareConsumer {
         let pending = session.pending.take().expect("it was found");
         let mut errors = Vec::new();
         let is_accepted = match &result {
-            Ok(response) => self.record(now, (node, &mut session), &pending, (response, &mut errors), history),
+            Ok(response) => self.record(now, &mut session, &pending, response, &mut errors, history),
             Err(failure) => {
                 if pending.epoch == 0 && *failure != Failure::NotSent {
                     self.late_opens.insert(node);
@@ -335,9 +336,10 @@ impl ShareConsumer {
     fn record(
         &mut self,
         now: Instant,
-        (node, session): (NodeId, &mut Session),
+        session: &mut Session,
         pending: &Pending,
-        (response, errors): (&Response, &mut Vec<ErrorCode>),
+        response: &Response,
+        errors: &mut Vec<ErrorCode>,
         history: &mut History,
     ) -> bool {
         let topic_partition = |history: &History, id, index| {
@@ -357,7 +359,7 @@ impl ShareConsumer {
                     if !data.error_code.is_ok() {
                         history.share(&self.group).partition(&topic_partition).lost_fetches += 1;
                     }
-                    self.hold(now, (node, session), pending, (&topic_partition, data), history);
+                    self.hold(now, session, pending, &topic_partition, data, history);
                 }
                 response.error_code
             }
@@ -408,12 +410,13 @@ impl ShareConsumer {
     fn hold(
         &mut self,
         now: Instant,
-        (node, session): (NodeId, &mut Session),
+        session: &mut Session,
         pending: &Pending,
-        (topic_partition, data): (&TopicPartition, &PartitionData),
+        topic_partition: &TopicPartition,
+        data: &PartitionData,
         history: &mut History,
     ) {
-        let mut values = values(&data.records);
+        let (node, mut values) = (pending.node, values(&data.records));
         let is_healing = history.is_healing;
         let share = history.share(&self.group);
         let is_replaceable = pending.epoch == 0 && self.late_opens.contains(&node);

@@ -39,7 +39,8 @@ impl Prober {
     /// It writes while the oracle's `is_probing` is set.
     #[must_use]
     pub fn new(
-        (number, topic): (usize, Text),
+        number: usize,
+        topic: Text,
         nodes: impl Iterator<Item = (NodeId, String)>,
         oracle: SharedOracle,
         observations: SharedObservations,
@@ -81,12 +82,12 @@ impl Prober {
         }
     }
 
-    fn finish(&self, now: Now, (node, attempt): (NodeId, Attempt), result: Result<Response, Failure>) {
+    fn finish(&self, now: Now, node: NodeId, attempt: Attempt, result: Result<Response, Failure>) {
         let (mut oracle, mut observations) = (self.oracle.borrow_mut(), self.observations.borrow_mut());
         let service = observations.partitions.entry(attempt.partition.clone()).or_default();
         match offset_of(result) {
             Ok(offset) => {
-                oracle.acknowledged(now.wall, (&attempt.partition, Some(offset)), attempt.id, true);
+                oracle.acknowledged(now.wall, &attempt.partition, Some(offset), attempt.id, true);
                 service.written = service.written.max(Some((attempt.sent_at, offset)));
                 service.waiting_since = None;
                 service.attempt.clear();
@@ -117,7 +118,7 @@ impl Actor for Prober {
         }
         for (node, number, result) in results {
             let attempt = self.in_flight.remove(&(node, number)).expect("a request has one result");
-            self.finish(now, (node, attempt), result);
+            self.finish(now, node, attempt, result);
         }
         if now.at >= self.next_act {
             self.act(now);

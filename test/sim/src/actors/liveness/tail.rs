@@ -47,7 +47,7 @@ impl Actor for Tail {
         self.read(now);
         while let Some(event) = self.host.engine.poll_event() {
             if let ConsumerEvent::Stuck { partition, position, code } = event {
-                retry_stuck(&mut self.host.engine, now, (partition, position, code), false);
+                retry_stuck(&mut self.host.engine, now, partition, position, code, false);
             }
         }
         self.host.output(out);

@@ -177,8 +177,7 @@ impl Liveness {
         for (number, topic) in self.cluster.scenario.topics.clone().into_iter().enumerate() {
             partitions.extend((0..topic.partitions).map(|index| (topic.name.clone(), PartitionIndex(index))));
             let nodes = (0..self.plan.nodes).map(|process| (node(process), Sim::host(process)));
-            let prober =
-                Prober::new((2 * number, topic.name.clone()), nodes, oracle.clone(), self.observations.clone());
+            let prober = Prober::new(2 * number, topic.name.clone(), nodes, oracle.clone(), self.observations.clone());
             self.world.add_actor(Box::new(prober));
             let options = ProducerOptions { cluster: self.cluster.client_options(), ..ProducerOptions::default() };
             let seed = self.cluster.scenario.rng.next_u64();

@@ -6,7 +6,7 @@ use crate::actors::NewTopic;
 use crate::broker::{BrokerProgram, PORT, ROOTS};
 use crate::cluster::node;
 use crate::cluster::shape::Shape;
-use crate::scenario::Sim;
+use crate::scenario::{Kind, Sim};
 use broker::Settings;
 use log::MemoryDisk;
 use types::{Rng, Text};
@@ -60,7 +60,7 @@ impl Plan {
         };
         let is_outage = matches!(trial, Trial::Outage(_));
         let (nodes, voters) = if is_outage { (3, 3) } else { *pick(rng, &[(3, 3), (3, 3), (3, 3), (5, 3), (5, 5)]) };
-        let shape = Shape::draw(rng);
+        let shape = Shape::draw(rng, Kind::Liveness);
         Plan {
             trial,
             nodes: shape.brokers.filter(|_| !is_outage).unwrap_or(nodes),
