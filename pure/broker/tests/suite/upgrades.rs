@@ -1,7 +1,7 @@
 //! Feature levels, and clusters with nodes of different releases.
 
 use crate::brokers::Brokers;
-use crate::share_groups::message;
+use crate::share_partitions::queue::message;
 use log::{Disk, MemoryDisk};
 use types::{ErrorCode, Text};
 use wire::update_features_request::FeatureUpdateKey;
