@@ -86,7 +86,7 @@ pub fn apply(
         .map_err(|error| error.to_string())?;
     disks.iter().try_for_each(broker::restore::check_empty)?;
     let (disk, rng) = (disks.first().ok_or("log.dirs is empty")?, &mut rng()?);
-    restore.apply((disk, node), reports, mode, Clock::start().now(), rng)?;
+    restore.apply(disk, node, reports, mode, Clock::start().now(), rng)?;
     match mode {
         Mode::Replace => {}
         Mode::ReadOnly => broker::origin::begin_rehearsal(disk, &restore.cluster_id, rng)?,

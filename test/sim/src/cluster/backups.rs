@@ -60,7 +60,8 @@ impl Rehearsal {
     fn apply(&self, world: &Sim) -> (BTreeSet<u64>, Positions) {
         let (bucket, before, mut numbers) = (&*self.bucket, self.bucket.objects().clone(), BTreeSet::new());
         let applied = self.restore.apply(
-            (&DynDisk::new(&MemoryDisk::new(0)), NodeId(1)),
+            &DynDisk::new(&MemoryDisk::new(0)),
+            NodeId(1),
             &self.reports,
             Mode::Replace,
             world.now(),

@@ -171,8 +171,8 @@ impl Cluster {
             setup.push(create(&topic).into());
             self.scenario.topics.push(topic);
         }
-        let shared = (self.scenario.oracle.clone(), history.clone());
-        world.add_actor(Box::new(GroupOperator::new(self.client_options(), shared, setup, replicas)));
+        let (options, oracle) = (self.client_options(), self.scenario.oracle.clone());
+        world.add_actor(Box::new(GroupOperator::new(options, oracle, history.clone(), setup, replicas)));
         let deadline = world.now().at.plus_ms(RECOVERY_MS);
         while !history.borrow().is_set_up {
             assert!(world.now().at < deadline, "the topics and group configs do not exist after {RECOVERY_MS} ms");

@@ -286,8 +286,10 @@ impl Cluster {
         assert!(reports.iter().all(|it| it.damage.is_empty() || it.topic == TEMPORARY), "{reports:?}");
         world.trace.say(world.now().at, format_args!("the cluster is restored: {reports:?}"));
         let (first, now) = (pick(&mut self.scenario.rng, &[0, world.processes.len() - 1]), world.now());
-        let target = (&DynDisk::new(&world.processes[first].program.disks[0]), node(first));
-        restore.apply(target, &reports, Mode::Replace, now, &mut self.scenario.rng).expect("the disk is empty");
+        let disk = DynDisk::new(&world.processes[first].program.disks[0]);
+        restore
+            .apply(&disk, node(first), &reports, Mode::Replace, now, &mut self.scenario.rng)
+            .expect("the disk is empty");
         bucket.state().paths.restores += 1;
         self.scenario.oracle.borrow_mut().forget_cluster();
         // The nodes that join become voters only after a while.
