@@ -183,20 +183,24 @@ pub fn boot(start: Start, storage: Option<Arc<remote::Storage>>, memory: Arc<Bud
     let lifecycle = || Lifecycle::new(broker, last_stop, directories.clone());
     let mut lifecycle = (!start.is_controller_alone).then(lifecycle);
     let mut messages = Vec::new();
-    let alone = controller_host.start_single_voter(now, &settings, &mut messages).map_err(metadata)?;
-    if alone && let Some(validator) = &start.security.validator {
+    let leads = controller_host.start_single_voter(now, &settings, &mut messages).map_err(metadata)?;
+    if leads && let Some(validator) = &start.security.validator {
         validator.validate_recovered(controller_host.image()).map_err(BootError)?;
     }
     let is_restored = controller_host.image().is_newly_restored();
     if is_restored {
         takeover::check_restored(&node.cluster_id, bucket).map_err(BootError)?;
     }
-    if alone {
+    if leads {
         controller_host
             .fence_after_relocation(now, lifecycle.as_ref().map(|lifecycle| &lifecycle.broker), &mut rng)
             .map_err(metadata)?;
         controller_host.start_single_voter(now, &settings, &mut messages).map_err(metadata)?;
     }
+    // The registration would migrate older data. It must wait until the other brokers are known to have stopped.
+    let (image, is_broker) = (controller_host.image(), lifecycle.is_some());
+    let has_peers = image.brokers().any(|it| it.id != node.id && it.is_vltava() && !it.fenced);
+    let alone = leads && !(is_broker && has_peers && image.may_have_old_nodes());
     if alone && let Some(lifecycle) = &mut lifecycle {
         let mut registration = lifecycle.registration_alone();
         registration.broker.features = node.features(&settings);
@@ -209,7 +213,7 @@ pub fn boot(start: Start, storage: Option<Arc<remote::Storage>>, memory: Arc<Bud
     }
     let image = Arc::new(if alone { controller_host.initial_image() } else { Image::default() });
     let active_controller =
-        alone.then(|| ActiveController { holder: node.id, epoch: controller_host.store.epoch().0, address: None });
+        leads.then(|| ActiveController { holder: node.id, epoch: controller_host.store.epoch().0, address: None });
     let shard_map = Arc::new(ShardMap::new(node.id, node.data_shard_count(), &image));
     let cleaner_queue = Arc::new(CleanerQueue::new(Arc::clone(&node.memory), node.shards));
     let repeated_attempts = Arc::new(RepeatedAttempts::new());

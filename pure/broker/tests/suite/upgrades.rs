@@ -41,7 +41,7 @@ fn a_group_protocol_can_be_disabled() {
 }
 
 #[test]
-#[should_panic(expected = "this node does not support vltava.version 7")]
+#[should_panic(expected = "does not support vltava.version 7")]
 fn a_node_below_the_finalized_format_does_not_start() {
     let disk = Brokers::single(MemoryDisk::new(1), 1, &[]).shut_down();
     Brokers::single(disk, 1, &[("vltava.version.max", "6")]);

@@ -308,13 +308,28 @@ fn the_winner_of_a_comparison_after_a_power_loss_waits_for_the_bucket() {
     assert_eq!(brokers.offload(0).offload(0).consume(), Vec::from_iter(0..6));
 }
 
+/// The broker sends no heartbeat, and so stays fenced.
+fn register_kafka_broker(brokers: &mut Brokers, broker_id: i32) {
+    use wire::broker_registration_request::{Feature, Listener};
+    let kafkas = metadata::controller::SUPPORTED_FEATURES.iter().filter(|it| it.0 != metadata::upgrade::FEATURE);
+    let request = message!(wire::BrokerRegistrationRequest {
+        broker_id,
+        cluster_id: brokers.exchange(1, 0, &wire::DescribeClusterRequest::default()).cluster_id,
+        listeners: vec![message!(Listener { name: "PLAINTEXT".into() })],
+        features: kafkas.map(|it| message!(Feature { name: it.0.into(), max_supported_version: it.2 })).collect(),
+        log_dirs: vec![types::Uuid([9; 16])]
+    });
+    assert!([1, 3].into_iter().any(|node| brokers.exchange(node, 4, &request).error_code.is_ok()));
+}
+
 #[test]
 fn a_leader_that_lost_power_waits_for_the_bucket_across_another_restart() {
-    // A clean election would wait for the other replica.
-    let mut brokers = cluster(3, &[URL, FREQUENT_UPLOADS[0], ("unclean.leader.election.enable", "true")]);
+    let mut brokers = cluster(3, &[URL, FREQUENT_UPLOADS[0]]);
     create_topic(&mut brokers, "t", &[&[1, 2]], &[("min.insync.replicas", "1")]);
     brokers.offload(3).kill(2);
-    brokers.offload(0).offload(3).kill(1);
+    // Otherwise the election would wait for the other replica's log.
+    register_kafka_broker(brokers.offload(0), 2);
+    brokers.offload(3).kill(1);
     brokers.bucket.set_down(true);
     brokers.disks[0][0].lose_power();
     for stops_cleanly in [false, true, false] {

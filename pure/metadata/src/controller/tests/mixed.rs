@@ -191,10 +191,9 @@ fn a_cluster_becomes_native_when_its_last_kafka_node_has_gone() {
 #[test]
 fn voters_that_cannot_register_may_run_kafka_until_the_operator_finalizes() {
     let mut cluster = Cluster::continuing(image(14, &[VLTAVA_UNDER_KAFKA; 2], &[]));
-    cluster.create(vec![topic("t", 1, 1)]);
     let protect = |cluster: &mut Cluster| {
         cluster.decide(Command::EndMigration);
-        cluster.alter(Resource::topic("t"), set(crate::deletion_protection::TOPIC_SETTING, "true"))
+        cluster.alter(Resource::new(ResourceKind::Broker, ""), set(crate::deletion_protection::BROKER_SETTING, "true"))
     };
     assert!(protect(&mut cluster).starts_with("INVALID_CONFIG"));
     let updates =
@@ -259,13 +258,16 @@ fn configs_that_a_kafka_node_lacks_are_rejected() {
         (&group, "vltava.share.retry.backoff.ms", "10"),
         (&defaults, "vltava.metadata.home", "zookeeper"),
         (&defaults, crate::deletion_protection::BROKER_SETTING, "true"),
+        (&defaults, "vltava.log.retention.paused", "true"),
     ];
-    for (voter, accepted) in [(KAFKA_3_9, 1), (KAFKA_4_3, 2), (KAFKA_4_4, 3), (VLTAVA, 5)] {
-        let refusal = if voter == VLTAVA { "until the upgrade is finalized" } else { "Apache Kafka" };
+    for (voter, accepted) in [(KAFKA_3_9, 1), (KAFKA_4_3, 2), (KAFKA_4_4, 3), (VLTAVA, changes.len())] {
         let mut cluster = Cluster::continuing(image(21, &[VLTAVA_UNDER_KAFKA], &[voter]));
         for (index, (resource, name, value)) in changes.iter().enumerate() {
             let result = cluster.alter((*resource).clone(), set(name, value));
-            assert!(if index < accepted { result == "ok" } else { result.contains(refusal) }, "{name}: {result}");
+            assert!(
+                if index < accepted { result == "ok" } else { result.contains("Apache Kafka") },
+                "{name}: {result}"
+            );
         }
     }
     let configs = vec![(Text::from("errors.deadletterqueue.group.enable"), Some(Text::from("true")))];

@@ -21,7 +21,7 @@ pub fn start_beside_kafka(cluster: &mut Deployment) -> Outcome {
     cluster.start_all()?;
     cluster.stop(&[NEW_BROKER])?;
     cluster.nodes.remove(&NEW_BROKER);
-    cluster.tolerated.push("fenced_brokers:");
+    cluster.tolerated.push("brokers_away:");
     // Node 3 comes first, and so registers with a Kafka controller.
     for id in BROKERS.into_iter().rev() {
         if cluster.running().contains(&id) {
