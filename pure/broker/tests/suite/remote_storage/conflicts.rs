@@ -310,13 +310,14 @@ fn the_winner_of_a_comparison_after_a_power_loss_waits_for_the_bucket() {
 
 /// The broker sends no heartbeat, and so stays fenced.
 fn register_kafka_broker(brokers: &mut Brokers, broker_id: i32) {
-    use wire::broker_registration_request::{Feature, Listener};
     let kafkas = metadata::controller::SUPPORTED_FEATURES.iter().filter(|it| it.0 != metadata::upgrade::FEATURE);
-    let request = message!(wire::BrokerRegistrationRequest {
+    let features = kafkas
+        .map(|it| message!(broker_registration_request::Feature { name: it.0.into(), max_supported_version: it.2 }));
+    let request = message!(BrokerRegistrationRequest {
         broker_id,
         cluster_id: brokers.exchange(1, 0, &wire::DescribeClusterRequest::default()).cluster_id,
-        listeners: vec![message!(Listener { name: "PLAINTEXT".into() })],
-        features: kafkas.map(|it| message!(Feature { name: it.0.into(), max_supported_version: it.2 })).collect(),
+        listeners: vec![message!(broker_registration_request::Listener { name: "PLAINTEXT".into() })],
+        features: features.collect(),
         log_dirs: vec![types::Uuid([9; 16])]
     });
     assert!([1, 3].into_iter().any(|node| brokers.exchange(node, 4, &request).error_code.is_ok()));
