@@ -61,8 +61,6 @@ pub struct Deployment {
     pub ends_with_full_restart: bool,
     /// False if the drill runs all its nodes on a private network, which leaves nothing for the final check.
     pub has_nodes: bool,
-    /// The health warnings that are expected in this drill, each as `CODE:`.
-    pub tolerated: Vec<&'static str>,
     /// Other processes that must run until the drill ends, such as ZooKeeper.
     pub services: Vec<Process>,
     load: Load,
@@ -83,7 +81,6 @@ impl Deployment {
             has_all_features: true,
             ends_with_full_restart: true,
             has_nodes: true,
-            tolerated: Vec::new(),
             services: Vec::new(),
             load: Load::default(),
             expected: Snapshot::new(),

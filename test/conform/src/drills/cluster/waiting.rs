@@ -46,7 +46,7 @@ impl Deployment {
             let running = cluster.running();
             for id in running.iter().filter(|id| cluster.nodes[id].runs() == Implementation::Vltava) {
                 let health = cluster.health(*id)?;
-                ensure(cluster.is_healthy(&health), format!("node {id} reports {health}"))?;
+                ensure(is_healthy(&health), format!("node {id} reports {health}"))?;
             }
             let overview = cluster.query(async |client| Ok(client.overview().await?))?;
             let mut listed: Vec<_> = overview.brokers.iter().map(|broker| (broker.node.0, broker.port)).collect();
@@ -68,7 +68,7 @@ impl Deployment {
     pub fn wait_output(&mut self, line: &str, text: &str) -> Outcome {
         self.wait(&format!("\"{text}\" from `{line}`"), |cluster| {
             let output = cluster.run(line)?;
-            ensure(output.contains(text) || (text == "healthy" && cluster.is_healthy(&output)), output)
+            ensure(output.contains(text) || (text == "healthy" && is_healthy(&output)), output)
         })
     }
 
@@ -120,10 +120,10 @@ impl Deployment {
         self.http_get(id, "/health")
     }
 
-    /// The sum over all running nodes of the samples that start with `prefix`. Fails if there is none.
+    /// The sum over all running Vltava nodes of the samples that start with `prefix`. Fails if there is none.
     pub fn metric(&self, prefix: &str) -> Outcome<u64> {
         let mut sum = None;
-        for id in self.running() {
+        for id in self.running().into_iter().filter(|id| self.nodes[id].runs() == Implementation::Vltava) {
             for sample in self.http_get(id, "/metrics")?.lines().filter(|line| line.starts_with(prefix)) {
                 let value = sample.rsplit(' ').next().unwrap_or_default().trim_end_matches(".0");
                 *sum.get_or_insert(0) += value.parse::<u64>().map_err(|error| format!("{sample}: {error}"))?;
@@ -141,13 +141,11 @@ impl Deployment {
         stream.read_to_string(&mut response)?;
         Ok(response.split_once("\r\n\r\n").ok_or("the response has no body")?.1.to_owned())
     }
+}
 
-    fn is_healthy(&self, health: &str) -> bool {
-        let is_fine = |line: &str| {
-            line == "healthy"
-                || line.starts_with("ready")
-                || TOLERATED.iter().chain(&self.tolerated).any(|kind| line.starts_with(kind))
-        };
-        !health.is_empty() && health.lines().all(is_fine)
-    }
+fn is_healthy(health: &str) -> bool {
+    let is_fine = |line: &str| {
+        line == "healthy" || line.starts_with("ready") || TOLERATED.iter().any(|kind| line.starts_with(kind))
+    };
+    !health.is_empty() && health.lines().all(is_fine)
 }

@@ -6,12 +6,13 @@ use crate::drills::Outcome;
 use crate::drills::cluster::Deployment;
 use crate::mixed::Release;
 
-/// Leaves three Vltava voters running in `data/N`. A fourth broker runs Kafka, and is stopped but still registered.
+/// Leaves three Vltava voters running in `data/N`. A fourth broker runs Kafka, and is cordoned so that it gets no replicas.
 pub fn start_beside_kafka(cluster: &mut Deployment) -> Outcome {
     let layout = Layout { version: "4.3", group_types: &[], variants: &[] };
     let release = Release::install(layout.version)?;
     layout.install(cluster, &release)?;
     layout.configure(cluster, NEW_BROKER)?;
+    cluster.run(&format!("echo 'cordoned.log.dirs=*' >> {}", config_path(NEW_BROKER)))?;
     release.format(&cluster.site.directory.join(config_path(NEW_BROKER)), &[])?;
     cluster.run("ln -s disk1 data")?;
 
@@ -19,9 +20,6 @@ pub fn start_beside_kafka(cluster: &mut Deployment) -> Outcome {
         cluster.define(id, &format!("bin/kafka-server-start.sh {}", config_path(id)));
     }
     cluster.start_all()?;
-    cluster.stop(&[NEW_BROKER])?;
-    cluster.nodes.remove(&NEW_BROKER);
-    cluster.tolerated.push("brokers_away:");
     // Node 3 comes first, and so registers with a Kafka controller.
     for id in BROKERS.into_iter().rev() {
         if cluster.running().contains(&id) {
