@@ -113,6 +113,12 @@ pub fn local_format(settings: &Settings) -> i16 {
     settings.get(setting!(FORMAT_MAX)).and_then(|format| i16::try_from(format).ok()).unwrap_or(LATEST)
 }
 
+/// Whether the registration of this broker migrates older data. One of an earlier release leaves it as it is.
+#[must_use]
+pub fn migrates(broker: &Broker, settings: &Settings) -> bool {
+    broker.supported_format() >= local_format(settings)
+}
+
 /// The features that this node registers and advertises, with their minimum and maximum.
 pub fn local_features(settings: &Settings) -> impl Iterator<Item = (Text, i16, i16)> {
     let format = local_format(settings);
@@ -149,8 +155,8 @@ pub fn check_peer(node: &str, feature_max: impl Fn(&str) -> Option<i16>, format:
     match format.filter(|format| *format < PREVIOUS) {
         Some(format) => refuse!(
             UNSUPPORTED_VERSION,
-            "{node} runs Vltava 29eeb388 at {FEATURE} {format}, and a rolling upgrade needs {PREVIOUS}. Start this node \
-             with that release and run `vltava cluster upgrade --finalize`, {STOP_ALL}"
+            "{node} runs Vltava 29eeb388 at {FEATURE} {format}, and a rolling upgrade needs {PREVIOUS}. Run that release \
+             on every node and finalize it with `vltava cluster upgrade --finalize`, {STOP_ALL}"
         ),
         None => Ok(()),
     }

@@ -38,7 +38,7 @@ impl Status {
         for (node, response) in roster.brokers.iter().map(|registered| registered.broker.node).zip(responses) {
             let foreign = || {
                 OperationError::failed(format!(
-                    "broker {node} runs Apache Kafka, or Vltava 0.2 or older: use `vltava cluster features`"
+                    "broker {node} runs Apache Kafka, or Vltava 0.2 or older: see `vltava migrate status`"
                 ))
             };
             brokers.insert(node, response.map(|features| Levels::of(&features).ok_or_else(foreign)).transpose()?);

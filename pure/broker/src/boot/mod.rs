@@ -197,10 +197,10 @@ pub fn boot(start: Start, storage: Option<Arc<remote::Storage>>, memory: Arc<Bud
             .map_err(metadata)?;
         controller_host.start_single_voter(now, &settings, &mut messages).map_err(metadata)?;
     }
-    // The registration would migrate older data. It must wait until the other brokers are known to have stopped.
-    let (image, is_broker) = (controller_host.image(), lifecycle.is_some());
+    // With older data, the other brokers may still run an old release. `release_check` finds out, which takes requests.
+    let image = controller_host.image();
     let has_peers = image.brokers().any(|it| it.id != node.id && it.is_vltava() && !it.fenced);
-    let alone = leads && !(is_broker && has_peers && image.may_have_old_nodes());
+    let alone = leads && !(has_peers && image.may_have_old_nodes());
     if alone && let Some(lifecycle) = &mut lifecycle {
         let mut registration = lifecycle.registration_alone();
         registration.broker.features = node.features(&settings);

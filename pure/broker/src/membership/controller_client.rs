@@ -85,7 +85,9 @@ impl Membership {
                 self.call_controller(context, RpcChannel::Controller, 0, &request, to, assigned);
             }
             // Kafka would close the connection, which other requests share.
-            ControllerOp::Decide(Command::ReportLogs { .. })
+            ControllerOp::Decide(
+                Command::ReportLogs { .. } | Command::PlanElections { .. } | Command::AlterMirror(_),
+            )
             | ControllerOp::ReportUploads(_)
             | ControllerOp::ReportLoad(_)
             | ControllerOp::ReportCondition(_)

@@ -5,7 +5,7 @@
 //!
 //! - A starting node runs a round before it publishes its first image, and exits if a peer is old. It has not opened its
 //!   partitions yet, so it can return to its old release.
-//! - The active controller runs one before it accepts a registration, and refuses that if a peer is old. The registration
+//! - The active controller runs one before it registers a broker of this release, and refuses that if a peer is old. The registration
 //!   would migrate the cluster's data, which would stop the old nodes for good.
 
 use crate::context::Context;
@@ -18,10 +18,11 @@ use metadata::controller::Reply;
 use metadata::upgrade::{self, FEATURE, LATEST};
 use metadata::{Image, Refused};
 use std::task::Poll;
-use types::NodeId;
+use types::{Instant, NodeId};
 use wire::ApiVersionsResponse;
 
 const TIMEOUT_MS: u64 = 800;
+const LOG_INTERVAL_MS: u64 = 10_000;
 
 #[derive(Default)]
 pub(super) struct ReleaseCheck {
@@ -32,6 +33,7 @@ pub(super) struct ReleaseCheck {
     registrations: Vec<(ControllerOp, ReplyTo)>,
     /// Names an old peer that those probes have found.
     refusal: Option<Refused>,
+    logged_at: Option<Instant>,
 }
 
 impl Membership {
@@ -52,8 +54,12 @@ impl Membership {
 
     /// Runs a registration on the active controller, once no old release is found running.
     pub(super) fn admit_broker(&mut self, context: &mut Context, register: ControllerOp, to: ReplyTo) -> Poll<Outcome> {
-        let has_past = self.active_host().is_some_and(|host| host.image().has_run_vltava());
-        if has_past && self.release_check.registration_probes == 0 {
+        let is_new =
+            matches!(&register, ControllerOp::Register { broker, .. } if upgrade::migrates(broker, &context.given));
+        if !is_new || !self.active_host().is_some_and(|host| host.image().has_run_vltava()) {
+            return self.run_controller_op(context, register, to);
+        }
+        if self.release_check.registration_probes == 0 {
             self.release_check.registration_probes = self.probe_releases(context, Membership::on_registration_probe);
         }
         if self.release_check.registration_probes == 0 {
@@ -71,9 +77,12 @@ impl Membership {
             return;
         }
         let refusal = check.refusal.take();
-        refusal
-            .iter()
-            .for_each(|it| context.log(Level::Error, format!("refusing to register a broker: {}", it.message)));
+        if let Some(refused) = &refusal
+            && check.logged_at.is_none_or(|at| context.now.at.ms_since(at) >= LOG_INTERVAL_MS)
+        {
+            check.logged_at = Some(context.now.at);
+            context.log(Level::Error, format!("refusing to register an upgraded broker: {}", refused.message));
+        }
         for (register, to) in std::mem::take(&mut check.registrations) {
             let outcome = match refusal.clone() {
                 Some(refused) => Poll::Ready(Outcome::Controller(Reply::RegisterBroker(Err(refused)))),

@@ -8,6 +8,7 @@ use crate::requests::forwarding::{CONTROLLER_WAIT_MS, Forwarding, Remainder, Rou
 use crate::requests::{SlotId, with_length};
 use crate::shard::Shard;
 use bytes::Bytes;
+use metadata::capability::Capability;
 use types::ErrorCode;
 use wire::{ApiKey, EnvelopeRequest, EnvelopeResponse};
 
@@ -29,7 +30,11 @@ impl Shard {
 
     fn try_forward(&mut self, mut forwarding: Forwarding) {
         // A Kafka controller may not serve these requests at all, so this node refuses them itself.
-        let is_gated = required_by(&forwarding.frame).is_some_and(|needed| self.context.image.require(needed).is_err());
+        let image = &self.context.image;
+        let has_kafka_controller = || self.membership.controller().is_some_and(|id| image.is_kafka_controller(id));
+        let is_gated = required_by(&forwarding.frame).is_some_and(|needed| {
+            image.require(needed).is_err() || matches!(needed, Capability::Native(_)) && has_kafka_controller()
+        });
         if is_gated || self.context.now.at >= forwarding.until {
             return self.handle_locally(forwarding);
         }

@@ -89,7 +89,8 @@ fn check(image: &Image, registration: &Registration, previous: Option<&Broker>) 
         let message = format!("Another running process is registered as broker {}.", broker.id);
         return Err(Refused::new(ErrorCode::DUPLICATE_BROKER_REGISTRATION, message));
     }
-    if broker.is_vltava() {
+    // Until its data is migrated, a cluster can return to its old release.
+    if broker.is_vltava() && !(image.has_run_vltava() && image.may_have_old_nodes()) {
         upgrade::check_node(&format!("Broker {}", broker.id), broker.supported_format(), image.format())?;
     }
     for (name, level) in image.features() {

@@ -6,7 +6,7 @@ use crate::api_error::refuse;
 use crate::config::Settings;
 use crate::mixed_cluster::{FORMAT_BESIDE_KAFKA, KAFKA_CONTROLLER_MARKER};
 use crate::snapshot::feature_record;
-use crate::upgrade::{FEATURE, PREVIOUS, format_record, local_format, stored_format};
+use crate::upgrade::{FEATURE, PREVIOUS, format_record, local_format, migrates, stored_format};
 use crate::{Broker, GroupProtocol, Image, Record, Refused};
 use types::{NodeId, Text};
 
@@ -25,7 +25,7 @@ pub(super) fn on_registration(image: &Image, settings: &Settings, broker: &Broke
     if !image.has_run_vltava() {
         return vec![format_record(highest)];
     }
-    let Some(old) = old_format(image, highest) else { return Vec::new() };
+    let Some(old) = old_format(image, highest).filter(|_| migrates(broker, settings)) else { return Vec::new() };
     let features = missing_features(image).filter(|_| old <= UNNUMBERED);
     features.chain([format_record(PREVIOUS)]).collect()
 }
@@ -85,7 +85,7 @@ pub(super) fn finalize(image: &Image, settings: &Settings, format: i16) -> Resul
     };
     let mut blockers: Vec<String> = image.brokers().filter_map(blocker).collect();
     if blockers.is_empty() && local_format(settings) < format {
-        blockers.push(format!("the active controller supports only {}", local_format(settings)));
+        blockers.push(format!("controller {} supports only {}", settings.node_id(), local_format(settings)));
     }
     if !blockers.is_empty() {
         return refuse!(

@@ -72,6 +72,7 @@ fn older_data_is_migrated_once_and_then_finalized_as_usual() {
         let mut cluster = Cluster::left_by(release, stored.map(upgrade::format_record).as_slice());
         cluster.decide(Command::EndMigration);
         assert_eq!(cluster.decided, 0, "it is no live migration");
+        assert!(cluster.restart_as(1, release).is_none() && cluster.committed.may_have_old_nodes());
         assert!(cluster.restart_as(1, SUPPORTED_FEATURES).is_none());
         let image = &cluster.committed;
         assert!(image.is_native() && !image.is_finalized() && !image.may_have_old_nodes());

@@ -37,6 +37,11 @@ impl Upgrade {
         let mut status = Status::read(session).await?;
         let target = status.target();
         let blocker = match status.blocker(target) {
+            // Beside Kafka, no format is stored, and a Kafka controller's refusal would not say why.
+            None if status.finalized().is_none() => self
+                .request(session, target)
+                .await?
+                .map(|reason| format!("the migration from Kafka has not ended; see `vltava migrate status`. {reason}")),
             None if status.finalized() < Some(target) => self.request(session, target).await?,
             blocker => blocker,
         };
@@ -78,7 +83,9 @@ fn print(status: &Status, session: &Session, target: i16, blocker: Option<&str>)
     let (state, summary) = match blocker {
         Some(blocker) => ("incomplete", blocker),
         None if finalized >= Some(target) => ("finalized", "all features of this level are enabled"),
-        None => ("ready", "rollback is possible until you run `vltava cluster upgrade --finalize`"),
+        None => {
+            ("ready", "rollback to the previous release is possible until you run `vltava cluster upgrade --finalize`")
+        }
     };
     let level = finalized.map_or("none yet".to_owned(), |level| level.to_string());
     session.print(
