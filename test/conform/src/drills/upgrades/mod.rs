@@ -3,7 +3,7 @@
 mod addresses;
 
 use super::cluster::{Deployment, SETTINGS, voter_command};
-use super::{Drill, Outcome, ensure, releases, tiering};
+use super::{Drill, Outcome, ensure, manual, releases, tiering};
 use std::path::PathBuf;
 
 const PAGE: &str = "restarts.md";
@@ -20,6 +20,7 @@ pub const DRILLS: &[Drill] = &[
     Drill { name: "upgrade-f2c0cdb", covers: STOPPED, is_quick: false, run: |it| upgrade_stopped(it, "f2c0cdb") },
     Drill { name: "upgrade-574ba19a", covers: STOPPED, is_quick: false, run: |it| upgrade_with_bucket(it, "574ba19a") },
     Drill { name: "upgrade-96c3b75c", covers: STOPPED, is_quick: true, run: |it| upgrade_with_bucket(it, "96c3b75c") },
+    Drill { name: "upgrade-controller-first", covers: &[], is_quick: false, run: controller_first },
     Drill { name: "upgrade-29eeb388-unfinalized", covers: STOPPED, is_quick: false, run: from_unfinalized },
     Drill { name: "upgrade-29eeb388", covers: UPGRADE, is_quick: true, run: from_previous },
     Drill { name: "upgrade-29eeb388-addresses", covers: &[], is_quick: true, run: keep_addresses },
@@ -75,6 +76,51 @@ fn from_unfinalized(cluster: &mut Deployment) -> Outcome {
     let old = Release { flags: "", ..old };
     (1..=3).try_for_each(|id| old.install(cluster, id).and_then(|()| cluster.restart(id)))?;
     replace_stopped(cluster, &old, &new, "runs Vltava 29eeb388 at vltava.version 3")
+}
+
+/// The only voter is a dedicated controller, so it has no other voter that could reveal the old release.
+fn controller_first(cluster: &mut Deployment) -> Outcome {
+    const CONTROLLER: u16 = 4;
+    let command = |id: u16| {
+        let (role, flag) = if id == CONTROLLER {
+            ("controller", "--set listeners=CONTROLLER://localhost")
+        } else {
+            ("broker", "--listen ")
+        };
+        let own = format!("--data-dir data/{id} --node-id {id} {flag}:{}", manual::port(id));
+        format!("vltava serve {own} --voters {CONTROLLER}@localhost:9392 --set process.roles={role}")
+    };
+    let install = |cluster: &mut Deployment, binary: &PathBuf| {
+        (1..=CONTROLLER).try_for_each(|id| {
+            cluster.define(id, &command(id));
+            let node = cluster.node(id)?;
+            (node.binary, node.is_broker) = (binary.clone(), id != CONTROLLER);
+            Outcome::Ok(())
+        })
+    };
+    let (old, new) = (releases::binary("96c3b75c", &cluster.site.options)?, cluster.site.binary.clone());
+    install(cluster, &old)?;
+    cluster.start_all()?;
+    cluster.populate()?;
+
+    // Mistake: a rolling upgrade. The controller is refused, and continues on its old release.
+    cluster.stop(&[CONTROLLER])?;
+    cluster.refuse(&command(CONTROLLER), "runs Vltava 0.5 or older")?;
+    cluster.start_all()?;
+    cluster.restart(1)?;
+    cluster.verify()?;
+
+    cluster.stop(&[1, 2, 3])?;
+    cluster.stop(&[CONTROLLER])?;
+    install(cluster, &new)?;
+    cluster.start_all()?;
+    cluster.verify()?;
+    cluster.wait_output("vltava cluster upgrade --finalize", "\nfinalized")?;
+    // The final check would kill the only voter.
+    cluster.has_nodes = false;
+    cluster.stop_load();
+    cluster.report("the controller was refused, and the stopped cluster was upgraded".to_owned());
+    Ok(())
 }
 
 fn replace_stopped(cluster: &mut Deployment, old: &Release, new: &Release, refusal: &str) -> Outcome {
