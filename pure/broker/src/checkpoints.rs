@@ -6,8 +6,8 @@
 //! The pace is one round every 50 ms for each 1,000 replicas, and at least one every 5 s. After a quiet time, the first
 //! does not wait. DeleteRecords responds only once its round is durable.
 //!
-//! Each file is fsynced, and one that has not changed is skipped. A clean shutdown fsyncs every log, then writes the
-//! final checkpoints, and only then the marker that vouches for both.
+//! Each file is fsynced, and one that has not changed is skipped. A clean shutdown fsyncs every log, deletes the journal,
+//! writes the final checkpoints, and only then the marker that vouches for all that.
 
 use crate::context::delayed::Wait;
 use crate::context::{Context, Deadline};
@@ -17,6 +17,7 @@ use crate::interface::operation::{Outcome, ReplyTo};
 use crate::log_dir::{
     Checkpoint, CheckpointRow, Directory, Header, Joining, METADATA_DIR, Recovery, State, mark_stopped,
 };
+use log::journal::Journal;
 use log::{Disk, DiskError, DynDisk, ErrorKind};
 use std::collections::BTreeMap;
 use types::{ErrorCode, Instant, ShardId};
@@ -64,6 +65,7 @@ enum Need {
 
 struct Writer {
     disk: DynDisk,
+    journal: Journal,
     header: Header,
     /// What is durable.
     stored_joining: Joining,
@@ -89,7 +91,8 @@ impl Checkpoints {
     pub fn new(me: ShardId, directories: &[Directory]) -> Checkpoints {
         let writer = |(at, directory): (usize, &Directory)| {
             let (disk, header) = (directory.disk.clone().filter(|_| me == ShardId(0))?, directory.header.clone());
-            Some((at, Writer { disk, stored_joining: header.joining, header, ended: 0, running: None, next: None }))
+            let (journal, stored_joining) = (directory.journal.clone()?, header.joining);
+            Some((at, Writer { disk, journal, stored_joining, header, ended: 0, running: None, next: None }))
         };
         Checkpoints { writers: directories.iter().enumerate().filter_map(writer).collect(), ..Checkpoints::default() }
     }
@@ -117,9 +120,14 @@ impl Checkpoints {
         }
     }
 
-    /// The periodic checkpoint. If nothing has changed, it only checks that the disks work.
+    /// The periodic checkpoint, which also empties the journals. If nothing has changed, it only checks that the disks work.
     pub fn tick(&mut self, context: &mut Context) {
         context.set_timer_in(context.settings.checkpoint_ms(), Deadline::Checkpoint);
+        for (&directory, writer) in &self.writers {
+            if let Some(job) = writer.journal.expire().filter(|_| !context.stopping) {
+                context.start_job(JobFor::Journal { directory }, Job::Retire(job));
+            }
+        }
         if self.need != Need::Never {
             return self.request_now();
         }
@@ -275,9 +283,10 @@ impl Checkpoints {
             return;
         }
         for (directory, replicas) in self.by_directory(rows.into_iter()) {
-            let Writer { disk, header, .. } = &self.writers[&directory];
+            let Writer { disk, journal, header, .. } = &self.writers[&directory];
             let state = State { header: header.clone(), replicas };
-            let errors = Checkpoint { disk: disk.clone(), state: Some(state) }.run();
+            let mut errors = Vec::from_iter(journal.close().err());
+            errors.extend(Checkpoint { disk: disk.clone(), state: Some(state) }.run());
             log_errors(context, &errors);
             // After an error, the marker would vouch for the rows of an earlier shutdown.
             if !has_unrecovered

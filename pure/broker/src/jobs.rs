@@ -6,6 +6,7 @@
 use crate::interface::job::{Job, JobDone, Recover};
 use crate::interface::repair::{RepairDone, RepairJob};
 use crate::replicas::read_ranges;
+use log::journal::Commit;
 use log::{Disk, DiskFile, FileRange, Log, Report};
 
 impl Job {
@@ -18,10 +19,18 @@ impl Job {
         done
     }
 
+    /// Runs jobs of [`JobClass::Commit`](crate::JobClass::Commit) and of one log directory in a single write.
+    pub fn run_together(jobs: impl Iterator<Item = Job>) -> impl Iterator<Item = JobDone> {
+        let commit = |job| if let Job::Commit(commit) = job { commit } else { unreachable!("{job:?} is no commit") };
+        Commit::run_together(&Vec::from_iter(jobs.map(commit))).into_iter().map(JobDone::Committed)
+    }
+
     fn execute(self) -> JobDone {
         match self {
             Job::Recover(job) => JobDone::Recovered(job.run().map(Box::new)),
             Job::Log(job) => JobDone::Log(job.run()),
+            Job::Commit(job) => JobDone::Committed(job.run()),
+            Job::Retire(job) => JobDone::Retired(job.run()),
             Job::Compact(step) => JobDone::Compacted(step.compaction.step(step.bytes_max)),
             Job::Warm(ranges) => {
                 let warm = |range: &FileRange| range.file.warm(range.position, u64::from(range.length));
@@ -47,6 +56,7 @@ impl Job {
 
 impl Recover {
     fn run(self) -> Result<(Log, Report), log::Error> {
+        self.journal.iter().try_for_each(|journal| journal.complete_replay(&self.identity.folder))?;
         match self.serves_damaged {
             true => self.recovery.run_despite_damage(self.evidence, &self.segments),
             false => self.recovery.run(self.evidence, &self.segments, self.leader_epoch),

@@ -83,6 +83,6 @@ pub use requests::client_metrics::{CLIENT_LABELS, decode as decode_client_metric
 pub use shard::Shard;
 pub use shard::inbox::Inbox;
 pub use takeover::{
-    Found, LastUser, begin_from, begin_in_zookeeper, catch_up, give_back, has_metadata, inspect, inspect_with,
-    read_zookeeper,
+    Found, LastUser, begin_from, begin_in_zookeeper, catch_up, empty_journals, give_back, has_metadata, inspect,
+    inspect_with, read_zookeeper,
 };

@@ -46,8 +46,9 @@ types::with_defaults! {
         pub retention_bytes: Option<u64> = None,
         /// `file.delete.delay.ms`.
         pub file_delete_delay_ms: u64 = 60_000,
-        /// `flush.messages`; 1 makes every append wait for a sync before it is committed.
-        pub flush_messages: u64 = u64::MAX,
+        /// `flush.messages`; 1 makes every append wait for a sync before it is committed. `None` if it is not set: commits then wait
+        /// for one durable copy, and all appends become durable within about a second.
+        pub flush_messages: Option<u64> = Some(u64::MAX),
         /// `flush.ms`.
         pub flush_ms: u64 = u64::MAX,
         /// `min.insync.replicas`. Unused by the log itself, but carried with the rest of the topic configuration.
@@ -113,7 +114,6 @@ macro_rules! config_from_settings {
             retention_ms: bound($read!("retention.ms")),
             retention_bytes: bound($read!("retention.bytes")),
             file_delete_delay_ms: ms($read!("file.delete.delay.ms")),
-            flush_messages: never($read!("flush.messages")),
             flush_ms: never($read!("flush.ms")),
             min_insync_replicas: u32::try_from($read!("min.insync.replicas")).unwrap_or(1),
             preallocate: $read!("preallocate"),

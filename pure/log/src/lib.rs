@@ -7,7 +7,7 @@
 //! | Layer | Modules |
 //! |---|---|
 //! | Basic types | `names`, `on_demand`, `disk`, `error`, `checkpoint`, `config`, `digest`, `epochs`, `range` |
-//! | Files and their formats | `producers`, `segment`, `chunk`, `kafka` |
+//! | Files and their formats | `journal`, `producers`, `segment`, `chunk`, `kafka` |
 //! | The state of a log | `state`, `log` |
 //! | Operations, mostly as methods of `Log` | `read`, `arrivals`, `discard`, `write`, `remote`, `verify`, `cleaner` |
 //! | Background work | `job`, `maintenance` |
@@ -24,6 +24,7 @@ mod disk;
 mod epochs;
 mod error;
 mod job;
+pub mod journal;
 pub mod kafka;
 mod log;
 mod maintenance;
@@ -73,4 +74,5 @@ pub use state::durability::Generation;
 pub use state::gate::Discard;
 pub use verify::VerifyJob;
 pub use write::append::Appended;
+pub use write::journaling::Receipt;
 pub use write::sync::{SyncJob, Synced};

@@ -143,7 +143,7 @@ impl Storage {
         let content = newest.map(|id| snapshot::load(&disk, id, listener.as_ref())).transpose()?;
         let config = Arc::new(log::Config {
             segment_bytes: given.segment_bytes,
-            flush_messages: 1,
+            flush_messages: Some(1),
             retention_ms: None,
             retention_bytes: None,
             ..log::Config::default()

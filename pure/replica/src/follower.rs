@@ -117,7 +117,7 @@ impl Replica {
     pub fn owes_sync(&self) -> bool {
         match (&self.log, &self.role) {
             (Ok(log), Role::Follower(Following { leader: Some(_), .. })) => {
-                let is_required = log.config().flush_messages == 1 || log.synced_offset() < self.required_sync;
+                let is_required = log.config().flush_messages == Some(1) || log.synced_offset() < self.required_sync;
                 is_required && log.synced_offset() < log.end_offset()
             }
             (Ok(_) | Err(_), Role::Follower(_) | Role::Leader(_)) => false,

@@ -2,7 +2,6 @@
 
 use crate::Replica;
 use crate::leader::Progress;
-use crate::replica::own_end;
 use crate::role::Role;
 use types::{Instant, NodeId, Offset};
 
@@ -54,10 +53,10 @@ impl Replica {
         }
     }
 
-    /// How far this leader's log is synced, if commits wait for its next fsync.
+    /// How far this leader's log is durable, if commits wait for its disk.
     #[must_use]
     pub fn awaited_sync(&self) -> Option<Offset> {
-        let log = self.log.as_ref().ok().filter(|_| self.is_leader())?;
-        Some(own_end(log)).filter(|synced| *synced < log.end_offset())
+        let (Ok(log), Role::Leader(leading)) = (&self.log, &self.role) else { return None };
+        Some(leading.committable_end(log)).filter(|durable| *durable < log.end_offset())
     }
 }

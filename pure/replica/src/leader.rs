@@ -10,6 +10,9 @@
 //! nothing while the ISR is smaller than `min.insync.replicas` or the controller lists eligible replicas outside it,
 //! because those may be elected too.
 //!
+//! Unless `flush.messages` is set, a committed record also survives a power loss. The high watermark waits until the leader's own copy
+//! is durable, which happens while the followers fetch. It need not if the ISR spans two racks, which do not lose power together.
+//!
 //! A follower leaves the ISR when it has not been caught up for `replica.lag.time.max.ms`. One that is at the log end
 //! counts as caught up until the next append, because fetch sessions do not read idle partitions. It leaves at that
 //! append if its session has been silent for too long. Without an append, only the controller removes it.
@@ -31,7 +34,7 @@ use crate::isr_shrink_expand::Proposal;
 use crate::replica::own_end;
 use crate::role::Role;
 use crate::{Fetcher, Leadership, Replica};
-use log::Config;
+use log::{Config, Log};
 use types::{BrokerEpoch, Instant, NodeId, Offset};
 
 /// Kafka's default `replica.lag.time.max.ms`, used until the caller passes another.
@@ -102,6 +105,8 @@ types::with_defaults! {
         pub joining: bool = false,
         /// When `joining` last became true. The high watermark did not wait for it before, so earlier lag is no delay.
         pub joining_since: Instant = Instant(0),
+        /// It and the leader have racks, and those differ.
+        is_in_other_rack: bool = false,
     }
 }
 
@@ -195,6 +200,17 @@ impl LeaderState {
         self.isr.len() < (config.min_insync_replicas as usize).min(self.followers.len() + 1)
     }
 
+    /// Whether the default rule makes commits wait for the leader's disk.
+    pub(crate) fn waits_for_disk(&self, config: &Config) -> bool {
+        config.flush_messages.is_none()
+            && !self.followers.iter().any(|it| it.is_in_other_rack && self.isr.contains(&it.id))
+    }
+
+    /// The offset below which the leader's own copy counts for a commit.
+    pub(crate) fn committable_end(&self, log: &Log) -> Offset {
+        if self.waits_for_disk(log.config()) { log.durable_offset() } else { own_end(log) }
+    }
+
     /// Whether a replica is in the maximal ISR: the committed ISR and the pending additions. A replica that is being
     /// removed counts until the removal is committed.
     pub(crate) fn may_be_in_sync(&self, id: NodeId) -> bool {
@@ -270,11 +286,19 @@ impl Replica {
     /// while the ISR is below `min.insync.replicas`, or other replicas are eligible.
     pub(crate) fn advance(&mut self) {
         let (Ok(log), Role::Leader(leading)) = (&self.log, &self.role) else { return };
-        let own = own_end(log);
-        self.waiters.store(own);
+        self.waiters.store(own_end(log));
+        let own = leading.committable_end(log);
         if !leading.is_under_min_isr(log.config()) && !leading.has_eligible {
             self.raise_high_watermark(leading.min_log_end(own));
         }
+    }
+
+    /// Tells a leader which of its followers are in another rack. Call it after `become_leader`.
+    pub fn set_racks(&mut self, is_in_other_rack: impl Fn(NodeId) -> bool) {
+        if let Role::Leader(leading) = &mut self.role {
+            leading.followers.iter_mut().for_each(|it| it.is_in_other_rack = is_in_other_rack(it.id));
+        }
+        self.advance();
     }
 
     pub(crate) fn raise_high_watermark(&mut self, to: Offset) {

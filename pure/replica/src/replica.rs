@@ -2,6 +2,7 @@
 
 use crate::leader::LeaderState;
 use crate::role::Role;
+use crate::sync::Journaling;
 use crate::waiters::{Fired, Waiters};
 use crate::{Following, Isolation, Leadership};
 use log::{Config, Discard, Error, Log, SegmentList, Summary};
@@ -104,6 +105,9 @@ pub struct Replica {
     pub(crate) unsynced_since: Option<Instant>,
     pub(crate) syncing: bool,
     pub(crate) is_sync_requested: bool,
+    /// The log end offset at the last tick. Without `flush.messages`, the records below must become durable now.
+    pub(crate) ticked_end: Offset,
+    pub(crate) journaling: Journaling,
     /// When an append last failed on a full disk, unless one has succeeded since. The ISR should continue without it.
     pub(crate) full_at: Option<Instant>,
     /// It has led or fetched since it was opened.
@@ -155,6 +159,8 @@ impl Replica {
             unsynced_since: None,
             syncing: false,
             is_sync_requested: false,
+            ticked_end: Offset::ZERO,
+            journaling: Journaling::Idle,
             full_at: None,
             has_served: false,
             completeness: Completeness::Unverified,
@@ -267,7 +273,7 @@ impl Replica {
         copy.take_over(log, directory);
         copy.set_high_watermark(self.high_watermark);
         self.unsynced_since = (copy.synced_offset() < copy.end_offset()).then_some(now);
-        self.syncing = false;
+        (self.syncing, self.journaling) = (false, Journaling::Idle);
         self.log = Ok(copy);
         self.advance();
     }
@@ -471,5 +477,5 @@ impl Replica {
 
 /// The end offset that this replica has stored: in the page cache, or on disk with `flush.messages=1`.
 pub(crate) fn own_end(log: &Log) -> Offset {
-    if log.config().flush_messages == 1 { log.synced_offset() } else { log.end_offset() }
+    if log.config().flush_messages == Some(1) { log.synced_offset() } else { log.end_offset() }
 }

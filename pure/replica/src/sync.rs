@@ -1,12 +1,63 @@
 //! Schedules flushes and log maintenance, and handles their results.
+//!
+//! Without `flush.messages`, records become durable at once if the high watermark waits for that, and otherwise at the next tick. The
+//! journal takes them if it can. If not, the log is synced.
 
 use crate::Replica;
-use log::{Job, JobDone, Log, SyncJob, Synced};
+use crate::role::Role;
+use log::journal::{Entry, Journal};
+use log::{Job, JobDone, Log, Receipt, SyncJob, Synced};
 use types::{Instant, Now};
 
+/// How a replica stands with the journal.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Journaling {
+    Idle,
+    /// Its owner will call `take_journal_entry`.
+    Queued,
+    /// The last commit was refused, so a sync comes next.
+    Refused,
+}
+
 impl Replica {
-    /// Whether a sync should start now: none is running, and `flush.messages`, `flush.ms` or a sealed segment requires
-    /// one.
+    /// Whether the caller must queue this replica for the journal's next commit. It is true only once before `take_journal_entry`.
+    pub fn queue_for_journal(&mut self) -> bool {
+        let is_due = self.journaling == Journaling::Idle
+            && self.log.as_ref().is_ok_and(|log| self.lacks_durability(log) && log.fits_journal());
+        if is_due {
+            self.journaling = Journaling::Queued;
+        }
+        is_due
+    }
+
+    /// What the commit takes from this replica, unless that has changed since it was queued. Pass the result to `journal_done`.
+    pub fn take_journal_entry(&mut self) -> Option<(Entry, Receipt)> {
+        if self.journaling != Journaling::Queued {
+            return None;
+        }
+        self.journaling = Journaling::Idle;
+        self.log.as_ref().ok().filter(|log| self.lacks_durability(log))?.journal_entry()
+    }
+
+    /// `receipt` is `None` if the commit was refused.
+    pub fn journal_done(&mut self, receipt: Option<Receipt>) {
+        match (&mut self.log, receipt) {
+            (Ok(log), Some(receipt)) => log.journaled(receipt),
+            (Ok(_), None) => self.journaling = Journaling::Refused,
+            (Err(_), _) => {}
+        }
+        self.advance();
+    }
+
+    /// Whether the default rule wants more records to be durable now.
+    fn lacks_durability(&self, log: &Log) -> bool {
+        let is_awaited = matches!(&self.role, Role::Leader(leading) if leading.waits_for_disk(log.config()));
+        let due_end = if is_awaited { log.end_offset() } else { self.ticked_end.min(log.end_offset()) };
+        log.config().flush_messages.is_none() && log.durable_offset() < due_end
+    }
+
+    /// Whether a sync should start now: none is running, and `flush.messages`, `flush.ms`, a sealed segment or records that
+    /// the journal cannot take require one.
     #[must_use]
     pub fn needs_sync(&self, now: Instant) -> bool {
         !self.syncing && self.log.as_ref().is_ok_and(|log| log.has_sealed_unsynced() || self.is_flush_due(log, now))
@@ -25,13 +76,16 @@ impl Replica {
         if log.is_closing_files() || self.is_sync_requested || log.synced_offset() < self.required_sync {
             return true;
         }
+        if self.lacks_durability(log) && (self.journaling == Journaling::Refused || !log.fits_journal()) {
+            return true;
+        }
         let config = log.config();
-        let many = u64::try_from(unsynced).is_ok_and(|count| count >= config.flush_messages);
+        let many = config.flush_messages.is_some_and(|limit| unsynced.cast_unsigned() >= limit);
         many || self.unsynced_since.is_some_and(|since| now.ms_since(since) >= config.flush_ms)
     }
 
-    /// Creates the sync job that is due. Pass its result to `sync_done`.
-    pub fn start_sync(&mut self, now: Instant) -> Option<SyncJob> {
+    /// Creates the sync job that is due. Pass its result to `sync_done`. `journal` is that of the log's directory.
+    pub fn start_sync(&mut self, now: Instant, journal: Option<&Journal>) -> Option<SyncJob> {
         let whole = self.is_flush_due(self.log.as_ref().ok()?, now);
         let log = self.log.as_mut().ok()?;
         self.syncing = true;
@@ -40,7 +94,13 @@ impl Replica {
         }
         self.unsynced_since = None;
         self.is_sync_requested = false;
-        Some(log.start_sync())
+        if self.journaling == Journaling::Refused {
+            self.journaling = Journaling::Idle;
+        }
+        Some(match journal.filter(|_| log.config().flush_messages.is_none()) {
+            Some(journal) => log.start_sync_for(journal),
+            None => log.start_sync(),
+        })
     }
 
     /// Closes the files of an idle log. `needs_sync` reports a sync that is required first.
@@ -68,6 +128,7 @@ impl Replica {
     /// Retention deletes at most `segments_left` segments, and subtracts them from it.
     pub fn tick(&mut self, now: Now, jobs: &mut Vec<Job>, segments_left: &mut usize) {
         let Ok(log) = &mut self.log else { return };
+        self.ticked_end = log.end_offset();
         let before = log.start_offset();
         let result = log.tick_within(now, jobs, segments_left);
         let moved = log.start_offset() != before;

@@ -17,6 +17,7 @@ mod storage;
 mod zookeeper;
 
 pub use broker::log::checkpoint;
+pub use broker::log::journal::FILES as JOURNAL_FILES;
 pub use broker::types::{limits, memory};
 pub use broker::{
     Found, LastUser, MetaProperties, MetadataRepair, PartitionFate, Recovery, acl, between_brokers,

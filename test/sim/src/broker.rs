@@ -242,6 +242,7 @@ pub struct BrokerProgram {
     /// A directory that is missing when the broker starts.
     pub unmounted: Option<usize>,
     pub frozen: Option<FrozenDisks>,
+    pub journal_faults: crate::journal_faults::JournalFaults,
     pub settings: Settings,
     pub shards: u16,
     pub host: String,
@@ -338,9 +339,12 @@ impl Program for BrokerProgram {
             .collect())
     }
 
-    fn ended(&mut self, crash: Crash, _: &mut Rng) {
+    fn ended(&mut self, crash: Crash, rng: &mut Rng) {
         if crash == Crash::PowerLoss {
             self.disks.iter().for_each(MemoryDisk::lose_power);
+        }
+        if self.frozen.is_none() {
+            self.journal_faults.between_runs(&self.disks, crash, rng);
         }
     }
 

@@ -10,6 +10,7 @@ mod clock;
 mod cluster;
 mod groups;
 mod host;
+mod journal_faults;
 mod kerberos;
 mod ledger;
 mod mirroring;

@@ -8,6 +8,7 @@ use crate::log_dir::{
     Startup, Step, has_metadata_log, replica_dirs,
 };
 use crate::{metadata_repair, takeover};
+use log::journal::{Journal, Replayed};
 use log::{Disk, DynDisk, Trust};
 use metadata::Image;
 use metadata::controller::LastStop;
@@ -112,23 +113,28 @@ impl Plan {
         lines
     }
 
-    /// A disk failure makes a directory offline, except the metadata directory.
-    pub fn apply(self) -> Result<Opened, BootError> {
+    /// Performs the steps, and replays the journals. A disk failure makes a directory offline, except the metadata directory.
+    pub fn apply(self, first_token: u64) -> Result<Opened, BootError> {
         let Plan { owner, directories: planned, mut notes } = self;
         let (mut directories, mut last_stop) = (Vec::<Directory>::new(), LastStop::Clean);
         for (at, Planned { directory, steps }) in planned.into_iter().enumerate() {
             let apply = |steps: Vec<Step>| {
                 let disk = directory.disk.as_ref().expect("a directory with steps is online");
-                log_dir::apply(disk, &steps).map_err(|error| error.message)
+                let applied = log_dir::apply(disk, &steps);
+                applied.and_then(|()| Journal::open(disk, first_token)).map_err(|error| error.message)
             };
             match steps.and_then(apply) {
-                Ok(()) => {
+                Ok((journal, Replayed { segments, bytes, .. })) => {
+                    let path = &directory.path;
+                    let restored =
+                        || format!("restored {bytes} bytes of {segments} segments from the journal of {path}");
+                    notes.extend((segments > 0).then(|| (Level::Info, restored())));
                     // The node's last shutdown is the least clean of its directories'.
                     if at == METADATA_DIR || !directory.is_new {
                         let first = directories.first().unwrap_or(&directory);
                         last_stop = last_stop.max(self::last_stop(&directory.last_run, &first.last_run));
                     }
-                    directories.push(directory);
+                    directories.push(Directory { journal: Some(journal), ..directory });
                 }
                 Err(reason) if at == METADATA_DIR => return Err(BootError(reason)),
                 Err(reason) => {
@@ -165,6 +171,7 @@ impl Planned {
             id: header.directory_id,
             path: Text::from(disk.describe("")),
             disk: Some(disk),
+            journal: None,
             header,
             last_run: startup.last_run,
             takes_replicas: true,
@@ -215,6 +222,7 @@ fn offline(path: Text, id: Uuid) -> Directory {
         id,
         path,
         disk: None,
+        journal: None,
         header,
         last_run,
         takes_replicas: true,

@@ -131,7 +131,8 @@ pub fn boot(start: Start, storage: Option<Arc<remote::Storage>>, memory: Arc<Bud
     // Only the first start of a new or restored node reads the bucket here.
     let retrying = storage.as_ref().and_then(|storage| storage.bucket.with_retries());
     let bucket = retrying.as_deref().or(storage.as_ref().map(|storage| &*storage.bucket));
-    let Opened { owner, directories, last_stop, mut notes } = Plan::new(&start, bucket, &mut rng)?.apply()?;
+    let plan = Plan::new(&start, bucket, &mut rng)?;
+    let Opened { owner, directories, last_stop, mut notes } = plan.apply(first_journal_token(&start))?;
     let directories = Arc::new(directories);
     let inter_broker = inter_broker(&settings, &start.listeners, &mut notes);
     let LastRun { trust, stop, .. } = directories[METADATA_DIR].last_run;
@@ -239,6 +240,12 @@ pub fn boot(start: Start, storage: Option<Arc<remote::Storage>>, memory: Arc<Bud
     let advertised = node.advertised.values().cloned().collect();
     let shards = shards.collect();
     Ok(Booted { shards, node_id: owner.node_id, cluster_id: owner.cluster_id, advertised, notes })
+}
+
+/// Clients must not be able to guess it. A record could otherwise pass for a frame of the journal, once the frame around it is overwritten.
+fn first_journal_token(start: &Start) -> u64 {
+    let mac = sasl::Digest::Sha256.mac(&start.security.secret, &start.seed.to_be_bytes());
+    u64::from_be_bytes(*mac.first_chunk().expect("it has 32 bytes"))
 }
 
 fn quorum_config(start: &Start, node: &Node) -> quorum::Config {

@@ -6,6 +6,7 @@ use crate::interface::repair::{RepairDone, RepairJob};
 use crate::interface::schemas;
 use crate::log_dir::Checkpoint;
 use bytes::Bytes;
+use log::journal::{Commit, Committed, Journal, Retire};
 use log::{
     CleanProgress, Compaction, DiskError, DynDisk, DynFile, Evidence, FileRange, Log, Recovery, Report, SyncJob, Synced,
 };
@@ -24,6 +25,10 @@ pub enum Job {
     Recover(Box<Recover>),
     /// Syncs, removals and compactions of a partition's log.
     Log(log::Job),
+    /// Makes the appends of several logs durable in their directory's journal.
+    Commit(Commit),
+    /// Syncs segments, so that the journal can drop their entries.
+    Retire(Retire),
     /// Continues a throttled compaction.
     Compact(CompactionStep),
     /// Loads ranges into the page cache.
@@ -61,6 +66,7 @@ pub struct CompactionStep {
 /// The recovery of a log, with what its log directory knows about it.
 pub struct Recover {
     pub(crate) recovery: Recovery,
+    pub(crate) journal: Option<Journal>,
     pub(crate) evidence: Evidence,
     pub(crate) segments: log::SegmentList,
     pub(crate) leader_epoch: Option<types::LeaderEpoch>,
@@ -119,6 +125,8 @@ pub struct LoadedSnapshot {
 pub enum JobClass {
     /// Requests may wait for it.
     Foreground,
+    /// A commit. All shards share one thread for each log directory, which runs those that wait with [`Job::run_together`].
+    Commit,
     /// It may take long.
     Background,
     /// Truncations, deletions and shutdown rely on it being prompt.
@@ -139,6 +147,8 @@ pub enum JobTarget<'a> {
 pub enum JobDone {
     Recovered(Result<Box<(Log, Report)>, log::Error>),
     Log(log::JobDone),
+    Committed(Committed),
+    Retired(Result<(), DiskError>),
     /// With the bytes that the step has read and written.
     Compacted((CleanProgress, u64)),
     Warmed(Result<(), DiskError>),
@@ -175,6 +185,9 @@ pub(crate) enum JobFor {
     },
     Swap(Box<Swapping>),
     Checkpoint {
+        directory: usize,
+    },
+    Journal {
         directory: usize,
     },
     Remote {
@@ -218,6 +231,8 @@ impl std::fmt::Debug for JobDone {
         f.write_str(match self {
             JobDone::Recovered(_) => "recovered",
             JobDone::Log(_) => "log",
+            JobDone::Committed(_) => "committed",
+            JobDone::Retired(_) => "retired",
             JobDone::Compacted(_) => "compacted",
             JobDone::Warmed(_) => "warmed",
             JobDone::Read(_) => "read",
@@ -241,6 +256,8 @@ impl Job {
         match self {
             Job::Recover(_) => "recover",
             Job::Log(job) => job.name(),
+            Job::Commit(_) => "commit",
+            Job::Retire(_) => "retire",
             Job::Compact(_) => "compact",
             Job::Warm(_) => "warm",
             Job::Read(_) => "read",
@@ -266,6 +283,8 @@ impl Job {
             Job::Repair(job) => Some(job.memory()),
             Job::Remote(job) => Some((Pool::Bucket, job.memory_bytes())),
             Job::Log(log::Job::Sync(_) | log::Job::Remove(_) | log::Job::Clean(_))
+            | Job::Commit(_)
+            | Job::Retire(_)
             | Job::Compact(_)
             | Job::Warm(_)
             | Job::RemoveFolder { .. }
@@ -288,11 +307,13 @@ impl Job {
             | Job::Snapshot(_)
             | Job::Plan(_) => JobClass::Background,
             Job::Repair(job) => job.class(),
+            Job::Commit(_) => JobClass::Commit,
             Job::Checkpoint(_) => JobClass::Checkpoint,
             Job::RefreshSchemas(_) => JobClass::Schemas,
             Job::Remote(job) => JobClass::Remote(job.class),
             Job::Backup(_) => JobClass::Remote(remote::JobClass::Backup),
             Job::Log(log::Job::Sync(_) | log::Job::Remove(_))
+            | Job::Retire(_)
             | Job::Recover(_)
             | Job::LoadSnapshot(_)
             | Job::Warm(_)
@@ -312,6 +333,8 @@ impl Job {
             }
             Job::Recover(recovery) => &recovery.disk,
             Job::Log(job) => job.disk(),
+            Job::Commit(job) => job.disk(),
+            Job::Retire(job) => job.disk(),
             Job::Compact(step) => step.compaction.disk(),
             Job::Repair(job) => job.disk()?,
             Job::Swap(swap) => &swap.to,

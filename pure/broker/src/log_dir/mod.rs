@@ -25,6 +25,7 @@
 //!
 //! | File | Content |
 //! |---|---|
+//! | `.vltava_journal.{0,1}` | In each directory, until a clean shutdown; see `log::journal` |
 //! | `.lock` | Locked while a node uses the directory |
 //! | `__cluster_metadata-0/`, `.vltava_catching_up`, `.vltava_reserve` | See the `quorum` crate |
 //! | `bootstrap.checkpoint`, `.vltava_bootstrap.properties` | The initial metadata, from `kafka-storage format` |
@@ -58,6 +59,7 @@ pub(crate) use startup::{Owner, Refusal, Startup};
 pub(crate) use state::{Header, Joining, Recovery, State};
 pub(crate) use step::{Step, apply};
 
+use log::journal::Journal;
 use log::{Disk, DiskResult, DynDisk, ErrorKind};
 use types::{Text, Uuid};
 
@@ -82,6 +84,8 @@ pub(crate) struct Directory {
     pub configured_path: Option<Text>,
     /// `None` if the directory was unusable at startup.
     pub disk: Option<DynDisk>,
+    /// It has one if it has a `disk`.
+    pub journal: Option<Journal>,
     pub header: Header,
     pub last_run: LastRun,
     /// False for a dedicated `metadata.log.dir`.

@@ -241,7 +241,8 @@ impl Replicas {
             is_only_replica: is_only_replica(context, row.partition) && is_current && cut.is_none(),
         };
         let leader_epoch = context.image.partition(row.partition).map(|state| state.leader_epoch);
-        Recover { recovery, evidence, segments: row.segments.clone(), leader_epoch, serves_damaged: false }
+        let journal = self.directories[row.directory].journal.clone();
+        Recover { recovery, journal, evidence, segments: row.segments.clone(), leader_epoch, serves_damaged: false }
     }
 
     pub(crate) fn partition_opened(

@@ -40,6 +40,8 @@ fn log_config(context: &Context, name: &Text, has_bucket: bool) -> log::Config {
     let topic = &TopicConfig::effective(&live.values, overrides);
     let mut remote = remote_config(name, topic);
     remote.uploads &= has_bucket;
+    let has_flush_messages =
+        overrides.get("flush.messages").is_some() || live.values.has(setting!("log.flush.interval.messages"));
     macro_rules! read {
         ($name:literal) => {
             live.values.of_topic(overrides, setting!(Topic, $name))
@@ -47,6 +49,7 @@ fn log_config(context: &Context, name: &Text, has_bucket: bool) -> log::Config {
     }
     log::config_from_settings!(read, {
         segment_bytes: u32::try_from(topic.segment_bytes).unwrap_or(0),
+        flush_messages: has_flush_messages.then(|| topic.flush_messages.cast_unsigned()),
         cleanup: cleanup(topic),
         compression: codec(topic.compression),
         timestamp_type: if topic.log_append_time { TimestampType::LogAppendTime } else { TimestampType::CreateTime },

@@ -267,6 +267,9 @@ impl Replicas {
                 },
                 &state.eligible_leader_replicas,
             );
+            let rack_of = |node| image.broker(node)?.rack.as_ref();
+            replica
+                .set_racks(|node| rack_of(node).zip(context.node.rack.as_ref()).is_some_and(|(its, own)| its != own));
             if replica.is_checking_leadership() {
                 self.work.followed.insert(partition);
             }

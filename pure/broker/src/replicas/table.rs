@@ -142,10 +142,15 @@ impl Table {
 
     /// The replica in any role, once it is loaded. The partition becomes active.
     pub fn replica(&mut self, partition: TopicPartition) -> Option<&mut Replica> {
+        self.replica_with_directory(partition).map(|(replica, _)| replica)
+    }
+
+    /// As `replica`, with the index of its log directory.
+    pub fn replica_with_directory(&mut self, partition: TopicPartition) -> Option<(&mut Replica, usize)> {
         let entry = self.entries.get_mut(partition)?;
         let replica = entry.state.replica_mut()?;
         self.schedule.activate(partition, &mut entry.activity);
-        Some(replica)
+        Some((replica, entry.directory))
     }
 
     /// As `replica`, without making the partition active.

@@ -35,6 +35,16 @@ impl Shard {
                     self.replicas.disk_failed(&mut self.context, directory, &error.message);
                 }
             }
+            (JobFor::Journal { directory }, JobDone::Committed(done)) => {
+                self.replicas.committed(&mut self.context, directory, done)
+            }
+            (JobFor::Journal { .. }, JobDone::Retired(Ok(()))) => {}
+            (JobFor::Journal { directory }, JobDone::Retired(Err(error))) => {
+                self.context.log(Level::Warn, format!("failed to sync the segments in the journal: {error}"));
+                if error.kind == log::ErrorKind::Failed {
+                    self.replicas.disk_failed(&mut self.context, directory, &error.message);
+                }
+            }
             (JobFor::Warm { waiter }, JobDone::Warmed(result)) => {
                 self.replicas.warmed(&mut self.context, waiter, result)
             }

@@ -277,8 +277,8 @@ impl Shard {
     /// 2. **What follows from that:** `fire_waiters` looks once at each replica that was touched, however often. It produces the
     ///    changes for fetch sessions, and the events that tell coordinators of their commits and fetchers of their leaders.
     /// 3. **Share state:** groups and share partitions both give commands to the persister, so it runs after them.
-    /// 4. **Requests to other nodes and shards**, after the steps that cause them, so that one AlterPartition, Fetch or checkpoint
-    ///    covers the whole round.
+    /// 4. **Requests to disks, other nodes and shards**, after the steps that cause them, so that one commit, AlterPartition, Fetch or
+    ///    checkpoint covers the whole round.
     /// 5. **Outcomes** go to the calls that wait for them. A continuation may respond, which lets the connection's next request
     ///    start, or perform more operations, so another round follows.
     ///
@@ -298,6 +298,7 @@ impl Shard {
             self.route_partition_changes();
             self.route_replica_events();
             let routed = self.route_group_effects() | self.route_share_events() | self.route_share_state_events();
+            self.replicas.start_commits(&mut self.context);
             self.drive_replication();
             self.prefetch_producer_ids();
             self.drive_checkpoints();

@@ -16,7 +16,7 @@ pub use compatibility::refuse_features;
 pub use import::{begin_from, begin_in_zookeeper, check_import, read_zookeeper};
 pub use inspection::{Found, inspect, inspect_with};
 pub(crate) use log_scan::old_formats;
-pub use rollback::{catch_up, give_back, read_only_mirrors, unmirrored};
+pub use rollback::{catch_up, empty_journals, give_back, read_only_mirrors, unmirrored};
 pub(crate) use tiered::check_restored;
 pub use tiered::{check_tiered_topics, has_used_bucket};
 

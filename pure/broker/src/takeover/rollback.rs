@@ -8,6 +8,7 @@ use crate::takeover::compatibility::kafka_releases;
 use crate::takeover::inspection::passwords;
 use crate::takeover::{image_of, read_image};
 use log::DynDisk;
+use log::journal::Journal;
 use metadata::Image;
 use metadata::zookeeper::{self, Tree};
 use serde_json::Value;
@@ -23,6 +24,15 @@ pub(super) fn oldest_kafka(image: &Image) -> &'static str {
 pub fn give_back(disks: &[DynDisk]) -> Result<(), String> {
     disks.iter().try_for_each(local_copy::set_aside)?;
     offline::change_all(disks, |overview| offline::convert(overview, true))
+}
+
+/// Writes what a crash has left in the journals to the segments, where Kafka and earlier releases find it.
+pub fn empty_journals(disks: &[DynDisk]) -> Result<(), String> {
+    let empty = |disk| {
+        let (journal, replayed) = Journal::open(disk, 0)?;
+        replayed.failed.into_values().next().map_or_else(|| journal.close(), Err)
+    };
+    disks.iter().try_for_each(empty).map_err(|error| format!("failed to replay the journal: {error}"))
 }
 
 /// The changes that bring the znodes in Kafka's layout up to the end of Vltava's log in ZooKeeper. Call only if Vltava

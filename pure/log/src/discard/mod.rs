@@ -186,7 +186,7 @@ impl Log {
         let is_minor = reason == Reason::Move || matches!(span, Span::Before(_)) || self.start == self.end;
         let is_routine = reason.is_routine() && is_minor;
         let line = format!("{} because of {reason}", self.describe_removal(span, reason));
-        self.gate.journal.push(Discard { line, is_routine, is_requested: reason == Reason::DeleteRecords });
+        self.gate.discards.push(Discard { line, is_routine, is_requested: reason == Reason::DeleteRecords });
         Ok(Permit { quarantines: reason.quarantines() })
     }
 
@@ -281,17 +281,17 @@ impl Log {
     }
 
     pub(crate) fn warn(&mut self, line: String) {
-        self.gate.journal.push(Discard { line, is_routine: false, is_requested: false });
+        self.gate.discards.push(Discard { line, is_routine: false, is_requested: false });
     }
 
     /// The discards since the last call, oldest first.
     pub fn take_discards(&mut self) -> Vec<Discard> {
-        self.gate.journal.take()
+        self.gate.discards.take()
     }
 
     #[must_use]
     pub fn has_discards(&self) -> bool {
-        !self.gate.journal.is_empty()
+        !self.gate.discards.is_empty()
     }
 
     /// The permit for segments whose records are all below the log start offset, and so were discarded before.

@@ -34,6 +34,7 @@ impl Log {
         if end > first {
             self.seek_intact(end.plus(-1))?;
         }
+        self.leave_journal()?;
         self.forget_uploads();
         self.producer_schedule.truncate(end);
         self.durability.begin_truncation();
@@ -82,6 +83,7 @@ impl Log {
 
     /// Removes everything; the next record gets offset `start`.
     pub(super) fn truncate_fully(&mut self, now: Now, start: Offset, permit: &Permit) -> Result<(), Error> {
+        self.leave_journal()?;
         self.durability.begin_truncation();
         let removed: Vec<Offset> = self.segments.iter().map(|segment| segment.base).collect();
         let snapshot = self.producer_schedule.snapshot_offset();

@@ -102,10 +102,12 @@ dispatch!(DynDisk: Disk as AnyDisk {
     fn remove(&self, path: &str) -> DiskResult<()>;
     fn remove_folder(&self, path: &str) -> DiskResult<()>;
     fn sync_folder(&self, path: &str) -> DiskResult<()>;
+    fn sync_files(&self, paths: &[String]) -> DiskResult<()>;
     fn read_small(&self, path: &str, bytes_max: usize) -> DiskResult<Vec<u8>>;
     fn write_small(&self, path: &str, bytes: &[u8], durable: bool) -> DiskResult<()>;
     fn boot_id(&self) -> Uuid;
     fn space(&self) -> DiskResult<Space>;
+    fn journal_file_bytes(&self) -> u32;
     fn files_too_many(&self) -> usize;
     fn is_congested(&self) -> bool;
     fn has_write_backlog(&self) -> bool;
@@ -116,6 +118,7 @@ dispatch!(DynDisk: Disk as AnyDisk {
 
 dispatch!(DynFile: DiskFile as AnyFile {
     fn write_at(&self, position: u64, pieces: &[&[u8]]) -> DiskResult<()>;
+    fn write_durably(&self, position: u64, bytes: &[u8]) -> DiskResult<()>;
     fn read_at(&self, position: u64, into: &mut [u8]) -> DiskResult<usize>;
     fn read_uncached(&self, position: u64, into: &mut [u8]) -> DiskResult<usize>;
     fn is_cached(&self, position: u64, length: u64) -> bool;

@@ -85,12 +85,20 @@ pub trait Disk: Clone + Send + Sync + 'static {
     fn sync_folder(&self, path: &str) -> DiskResult<()>;
     /// Reads a whole file. Fails if it exceeds `bytes_max`.
     fn read_small(&self, path: &str, bytes_max: usize) -> DiskResult<Vec<u8>>;
+    /// Syncs those of the files that exist.
+    fn sync_files(&self, paths: &[String]) -> DiskResult<()> {
+        paths.iter().try_for_each(|path| if_exists(self.open(path, Open::Read))?.map_or(Ok(()), |file| file.sync()))
+    }
     /// Atomically replaces a small file by renaming a temporary one. `durable` syncs the file and its directory.
     fn write_small(&self, path: &str, bytes: &[u8], durable: bool) -> DiskResult<()>;
     /// Identifies the current boot of the operating system. While it is unchanged, all writes survive, synced or not.
     /// After it changes, only synced writes are certain to.
     fn boot_id(&self) -> Uuid;
     fn space(&self) -> DiskResult<Space>;
+    /// The size to which each of the journal's two files may grow. It never changes, and is at least 16 KiB.
+    fn journal_file_bytes(&self) -> u32 {
+        32 << 10
+    }
     /// How many files should be closed to leave descriptors for other files and connections; 0 if there are enough.
     fn files_too_many(&self) -> usize {
         0
@@ -123,6 +131,10 @@ pub trait Disk: Clone + Send + Sync + 'static {
 pub trait DiskFile: Clone + Send + Sync + 'static {
     /// Writes the pieces consecutively from `position`. After an error, any part may have been written.
     fn write_at(&self, position: u64, pieces: &[&[u8]]) -> DiskResult<()>;
+    /// Writes `bytes` and makes them durable. Blocks. It is fastest if their address, length and position are multiples of 4 KiB.
+    fn write_durably(&self, position: u64, bytes: &[u8]) -> DiskResult<()> {
+        self.write_at(position, &[bytes]).and_then(|()| self.sync())
+    }
     /// Fills `into` from `position`, and may block. Returns fewer bytes only at the end of the file.
     fn read_at(&self, position: u64, into: &mut [u8]) -> DiskResult<usize>;
     /// As `read_at`, from the disk itself where the system allows it, and without evicting anything from the page cache.

@@ -155,10 +155,16 @@ impl Log {
         self.end
     }
 
-    /// Everything below this offset is durable.
+    /// Everything below this offset is durable in the log's own files. It is the recovery point.
     #[must_use]
     pub fn synced_offset(&self) -> Offset {
         self.durability.synced()
+    }
+
+    /// The records below this offset survive a power loss, because they are synced or in the journal.
+    #[must_use]
+    pub fn durable_offset(&self) -> Offset {
+        self.durability.durable()
     }
 
     /// Bytes of all `.log` files.

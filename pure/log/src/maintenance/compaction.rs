@@ -144,8 +144,8 @@ impl Log {
         }
     }
 
-    /// The first uncleanable segment: the active one, one with records at or above the last stable offset, or one with
-    /// records younger than `min.compaction.lag.ms`.
+    /// The first uncleanable segment: the active one, one with records at or above the last stable offset, one with
+    /// records younger than `min.compaction.lag.ms`, or one that a replay of the journal could overwrite.
     fn first_uncleanable(&self, now: Timestamp, first_dirty: Offset) -> Offset {
         let stable =
             self.producers.first_unstable().map_or(self.high_watermark, |first| first.min(self.high_watermark));
@@ -156,7 +156,8 @@ impl Log {
             let newest = segment.newest_time();
             let young =
                 lag > 0 && segment.bytes > 0 && segment.base >= first_dirty && newest.0 > now.0.saturating_sub(lag);
-            if at == last || end > stable || young {
+            let is_journaled = self.durability.enrollment().is_some_and(|it| it.base == segment.base);
+            if at == last || end > stable || young || is_journaled {
                 return segment.base;
             }
         }

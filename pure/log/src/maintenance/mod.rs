@@ -72,6 +72,9 @@ impl Log {
         }
         let idle = !self.open_files.has_grown(self.end);
         self.open_files.tick(now.at, self.end);
+        if !idle {
+            self.check_marker()?;
+        }
         if idle || self.active_ref().offsets.unwritten_entries() >= UNWRITTEN_ENTRIES_MAX {
             self.write_indexes()?;
         }
@@ -158,6 +161,7 @@ impl Log {
 
     /// Writes the state that a clean shutdown must leave on disk. Only arrivals are synced: see `Disk::boot_id`.
     pub fn stop(&mut self) -> Result<(), Error> {
+        self.remove_marker_if_synced()?;
         self.active().note_time();
         self.write_indexes()?;
         match self.unwritten_arrivals().map(|arrivals| arrivals.write(&self.disk)) {

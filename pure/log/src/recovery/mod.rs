@@ -210,11 +210,11 @@ impl Recovery {
         let has_crashed = self.trust != Trust::Stopped && !evidence.is_takeover;
         let uncertain_from = if has_crashed { log.synced_offset() } else { log.end };
         log.load_arrivals(self.now.wall, &contents, uncertain_from, &last_writes, &mut report.notes)?;
-        self.write_derived_files(&mut log, &epochs)?;
-        self.remove_markers(&log, &contents, &mut report)?;
         if self.trust == Trust::Killed {
             log.verification = Verification::of(log.synced_offset()..log.end);
         }
+        self.write_derived_files(&mut log, &epochs)?;
+        self.remove_markers(&log, &contents, &mut report)?;
         // A shorter log may be an older copy, which still has the values of the purged tombstones.
         let purged = |it: Summary| if log.end < it.end { it.purged.min(log.end) } else { it.purged };
         // Without a summary, tombstones may be gone wherever the cleaner has been.
@@ -308,7 +308,8 @@ impl Recovery {
         // After another crash, a later snapshot could keep the replay from replacing these again.
         let lacks_snapshots = log.producer_schedule.queued().next().is_some();
         if self.trust == Trust::PowerLost
-            || self.config.flush_messages == 1
+            || self.config.flush_messages == Some(1)
+            || self.config.flush_messages.is_none() && log.synced_offset() < log.end
             || log.has_damaged_segment()
             || lacks_snapshots
         {

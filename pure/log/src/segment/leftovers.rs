@@ -2,6 +2,7 @@
 
 use crate::disk::{Disk, DiskFile, Open};
 use crate::error::Error;
+use crate::journal::marker::Marker;
 use crate::names;
 use crate::segment::PartitionDir;
 use crate::segment::scan::Scan;
@@ -57,6 +58,8 @@ impl Contents {
 pub(crate) fn clear(dir: PartitionDir<'_>, notes: &mut Vec<String>) -> Result<Contents, Error> {
     let mut list = dir.disk.list(dir.path)?;
     let remove = |name: &str| dir.disk.remove(&format!("{}/{name}", dir.path));
+    // The journal was replayed, and its entries must not outlast a change of the files.
+    list.iter().filter_map(|name| Marker::parse(dir.path, name)).try_for_each(|marker| marker.remove(dir.disk))?;
     let mut swaps = BTreeSet::new();
     // The `.cleaned` files go last, so that an interrupted recovery reaches the same decision again.
     for name in &list {

@@ -26,9 +26,21 @@ enum EpochFile {
     Stale,
 }
 
+/// A segment that has a durable [marker](crate::journal::marker), and whose predecessors are synced.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Enrollment {
+    pub token: u64,
+    pub base: Offset,
+    /// Its bytes before this position are durable.
+    pub position: u32,
+}
+
 #[derive(Debug, Default)]
 pub(crate) struct Durability {
     synced: Offset,
+    durable: Offset,
+    /// Most idle logs have none.
+    enrollment: Option<Box<Enrollment>>,
     generation: Generation,
     directory: Directory,
     epochs: EpochFile,
@@ -39,17 +51,37 @@ pub(crate) struct Durability {
 }
 
 impl Durability {
-    /// Everything below is durable.
+    /// Everything below is durable in the log's own files.
     pub(crate) fn synced(&self) -> Offset {
         self.synced
     }
 
+    /// The records below are synced or in the journal.
+    pub(crate) fn durable(&self) -> Offset {
+        self.durable
+    }
+
     pub(crate) fn advance(&mut self, offset: Offset) {
-        self.synced = self.synced.max(offset);
+        (self.synced, self.durable) = (self.synced.max(offset), self.durable.max(offset));
     }
 
     pub(crate) fn reset(&mut self, offset: Offset) {
-        self.synced = offset;
+        (self.synced, self.durable) = (offset, offset);
+    }
+
+    pub(crate) fn enrollment(&self) -> Option<Enrollment> {
+        self.enrollment.as_deref().copied()
+    }
+
+    pub(crate) fn set_enrollment(&mut self, enrollment: Option<Enrollment>) {
+        self.enrollment = enrollment.map(Box::new);
+    }
+
+    /// The enrolled segment is durable up to `reached.position`, where the offset `end` begins.
+    pub(crate) fn journaled(&mut self, reached: Enrollment, end: Offset) {
+        if let Some(current) = self.enrollment.as_mut().filter(|it| it.token == reached.token) {
+            (current.position, self.durable) = (current.position.max(reached.position), self.durable.max(end));
+        }
     }
 
     pub(crate) fn generation(&self) -> Generation {

@@ -3,7 +3,7 @@
 use std::fmt;
 use types::{Instant, LeaderEpoch, Offset};
 
-const JOURNAL_ENTRIES_MAX: usize = 64;
+const DISCARDS_MAX: usize = 64;
 /// The limits per partition. The latest removal alone may exceed them.
 const QUARANTINE_BYTES_MAX: u64 = 1 << 30;
 const QUARANTINE_FILES_MAX: usize = 16;
@@ -17,7 +17,7 @@ types::with_defaults! {
         /// See `Log::set_checkpointed_start`.
         pub checkpointed_start: Option<Offset> = None,
         pub peers: Peers = Peers::default(),
-        pub journal: Journal = Journal::default(),
+        pub discards: Discards = Discards::default(),
         pub quarantine: Quarantine = Quarantine::default(),
     }
 }
@@ -36,7 +36,7 @@ impl Gate {
     pub(crate) fn inherit(&mut self, original: &Gate) {
         (self.paused_until, self.unclean_epoch) = (original.paused_until, original.unclean_epoch);
         self.checkpointed_start = original.checkpointed_start;
-        (self.peers, self.journal) = (original.peers, original.journal.clone());
+        (self.peers, self.discards) = (original.peers, original.discards.clone());
     }
 }
 
@@ -69,15 +69,15 @@ impl fmt::Display for Discard {
 }
 
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Journal {
+pub(crate) struct Discards {
     entries: Vec<Discard>,
     omitted: u32,
 }
 
-impl Journal {
+impl Discards {
     /// When it is full, the oldest routine entry makes room, or else the newest, so that the first cause is kept.
     pub(crate) fn push(&mut self, discard: Discard) {
-        if self.entries.len() == JOURNAL_ENTRIES_MAX {
+        if self.entries.len() == DISCARDS_MAX {
             self.omitted = self.omitted.saturating_add(1);
             match self.entries.iter().position(Discard::is_routine) {
                 Some(at) => drop(self.entries.remove(at)),
@@ -93,7 +93,7 @@ impl Journal {
     }
 
     pub(crate) fn take(&mut self) -> Vec<Discard> {
-        let Journal { mut entries, omitted } = std::mem::take(self);
+        let Discards { mut entries, omitted } = std::mem::take(self);
         if omitted > 0 {
             let is_routine = entries.iter().any(Discard::is_routine);
             let line = format!("{omitted} more removals are not listed");

@@ -3,4 +3,5 @@
 pub(crate) mod append;
 mod follower_append;
 mod future_log;
+pub(crate) mod journaling;
 pub(crate) mod sync;

@@ -2,12 +2,14 @@
 
 use crate::arrivals::file::Unwritten;
 use crate::disk::dyn_disk::{DynDisk, DynFile};
-use crate::disk::{Disk, DiskError, DiskFile, ErrorKind, Open, if_exists};
+use crate::disk::{Disk, DiskError, DiskFile, ErrorKind};
 use crate::error::Error;
+use crate::journal::Journal;
+use crate::journal::marker::Marker;
 use crate::log::Log;
 use crate::log::snapshot_files::Staged;
 use crate::names;
-use crate::state::durability::Generation;
+use crate::state::durability::{Enrollment, Generation};
 use crate::state::producer_schedule::Frozen;
 use std::sync::Arc;
 use types::Offset;
@@ -22,11 +24,22 @@ pub struct SyncJob {
     /// Producer snapshots to write, and the partition directory.
     snapshots: (Vec<Arc<Frozen>>, Arc<str>),
     arrivals: Option<Unwritten>,
+    markers: Box<Markers>,
     up_to: Offset,
     cleaned_to: Offset,
     /// The segments below are durably deleted afterwards.
     deleted_to: Option<Offset>,
     generation: Generation,
+}
+
+/// How a sync changes the log's standing with the journal.
+#[derive(Clone, Debug)]
+struct Markers {
+    /// That of a sealed segment, to remove once it is synced.
+    old: Option<Marker>,
+    new: Option<Marker>,
+    /// The active segment's afterwards.
+    enrollment: Option<Enrollment>,
 }
 
 /// The result of a sync.
@@ -38,6 +51,7 @@ pub struct Synced {
     deleted_to: Option<Offset>,
     generation: Generation,
     snapshots: Vec<Staged>,
+    markers: Box<Markers>,
     /// The version of the arrivals that it has written, or why it could not.
     arrivals: Option<Result<u32, DiskError>>,
     result: Result<(), DiskError>,
@@ -53,7 +67,7 @@ impl Synced {
 
 impl SyncJob {
     #[must_use]
-    pub fn run(self) -> Synced {
+    pub fn run(mut self) -> Synced {
         let SyncJob { up_to, cleaned_to, deleted_to, generation, .. } = self;
         let arrivals = self.arrivals.as_ref().map(|arrivals| arrivals.write(&self.disk));
         // Without a descriptor there is no marker either, so the recovery point waits for the retry.
@@ -64,18 +78,17 @@ impl SyncJob {
         let (result, (queued, directory)) = (self.sync().and(opened), self.snapshots);
         let write = |frozen| Staged::write(&self.disk, &directory, frozen, true);
         let snapshots = if result.is_ok() { queued.into_iter().map(write).collect() } else { Vec::new() };
-        Synced { up_to, cleaned_to, deleted_to, generation, snapshots, arrivals, result }
+        Synced { up_to, cleaned_to, deleted_to, generation, snapshots, markers: self.markers, arrivals, result }
     }
 
-    fn sync(&self) -> Result<(), DiskError> {
+    fn sync(&mut self) -> Result<(), DiskError> {
+        // Without a marker, such as on a full disk, the log keeps syncing its own segment.
+        self.markers.new.take_if(|marker| marker.create(&self.disk).is_err());
         for file in &self.files {
             file.sync()?;
         }
-        for path in &self.paths {
-            if let Some(file) = if_exists(self.disk.open(path, Open::Read))? {
-                file.sync()?;
-            }
-        }
+        self.disk.sync_files(&self.paths)?;
+        self.markers.old.iter().try_for_each(|marker| self.disk.remove(&marker.path()))?;
         self.directories.iter().try_for_each(|directory| self.disk.sync_folder(directory))
     }
 }
@@ -83,12 +96,17 @@ impl SyncJob {
 impl Log {
     /// Creates a job that syncs up to the current log end offset.
     pub fn start_sync(&mut self) -> SyncJob {
-        self.sync_from(true)
+        self.sync_from(true, None)
+    }
+
+    /// As `start_sync`. Afterwards, `journal` can take the appends to the active segment.
+    pub fn start_sync_for(&mut self, journal: &Journal) -> SyncJob {
+        self.sync_from(true, Some(journal))
     }
 
     /// Creates a job that syncs the sealed segments.
     pub fn start_sealed_sync(&mut self) -> SyncJob {
-        self.sync_from(false)
+        self.sync_from(false, None)
     }
 
     /// A sealed segment, a producer snapshot or an arrival waits for a sync.
@@ -97,7 +115,11 @@ impl Log {
         self.durability.is_sealed_pending()
     }
 
-    fn sync_from(&mut self, with_active: bool) -> SyncJob {
+    fn sync_from(&mut self, with_active: bool, journal: Option<&Journal>) -> SyncJob {
+        let (base, position) = (self.active_ref().base, self.active_ref().bytes);
+        let current = self.durability.enrollment().filter(|it| it.base == base);
+        let token = || current.map(|it| it.token).or_else(|| Some(journal.filter(|_| position > 0)?.next_token()));
+        let enrollment = with_active.then(token).flatten().map(|token| Enrollment { token, base, position });
         let mut job = SyncJob {
             disk: self.disk.clone(),
             files: Vec::new(),
@@ -105,7 +127,12 @@ impl Log {
             directories: Vec::new(),
             snapshots: (self.producer_schedule.queued().cloned().collect(), self.identity.folder.clone()),
             arrivals: self.unwritten_arrivals(),
-            up_to: if with_active { self.end } else { self.active_ref().base },
+            markers: Box::new(Markers {
+                old: self.durability.enrollment().filter(|_| current.is_none()).map(|it| self.marker(it)),
+                new: enrollment.filter(|_| current.is_none()).map(|it| self.marker(it)),
+                enrollment,
+            }),
+            up_to: if with_active { self.end } else { base },
             cleaned_to: self.cleaning.offset(),
             deleted_to: Some(self.first_retained()).filter(|base| self.epochs.has_ended_before(*base)),
             generation: self.durability.generation(),
@@ -114,7 +141,7 @@ impl Log {
         let directory = &self.identity.folder;
         let (last, is_tiered) = (self.segments.len() - 1, self.config.remote.is_tiered);
         let has_deletion = self.has_unsynced_deletion();
-        let mut names_changed = has_deletion;
+        let mut names_changed = has_deletion || job.markers.old.is_some() || job.markers.new.is_some();
         for (at, segment) in self.segments.iter_mut().enumerate() {
             let sealed = at < last;
             let is_skipped = segment.bytes == 0 || if sealed { segment.sealed_synced } else { !with_active };
@@ -163,7 +190,8 @@ impl Log {
 
     /// A failed sync may have lost data, so it is fatal. One that could not open its files has lost nothing and is
     /// retried.
-    pub fn sync_done(&mut self, synced: Synced) -> Result<(), Error> {
+    pub fn sync_done(&mut self, mut synced: Synced) -> Result<(), Error> {
+        self.update_enrollment(&mut synced);
         if matches!(synced.arrivals, Some(Err(_))) {
             self.arrivals_failed();
         }
@@ -197,6 +225,18 @@ impl Log {
             self.close_files();
         }
         Ok(())
+    }
+
+    fn update_enrollment(&mut self, synced: &mut Synced) {
+        let new_marker = synced.markers.new.take();
+        if synced.result.is_err() || synced.generation != self.durability.generation() {
+            // The journal has no entries for it.
+            return new_marker.into_iter().for_each(|marker| self.remove_later(marker.path()));
+        }
+        if synced.markers.old.is_some() || new_marker.is_some() {
+            self.durability.set_enrollment(new_marker.and(synced.markers.enrollment));
+        }
+        synced.markers.enrollment.into_iter().for_each(|reached| self.durability.journaled(reached, synced.up_to));
     }
 
     /// Marks everything as unsynced, so that the next sync repeats the last one.

@@ -76,13 +76,13 @@ fn appends_in_one_write_and_reads_them_back() {
 #[test]
 fn group_commit_waits_for_the_sync_that_covers_it() {
     let disk = MemoryDisk::new(1);
-    let mut replica = replica(&disk, Config { flush_messages: 1, ..Config::default() });
+    let mut replica = replica(&disk, Config { flush_messages: Some(1), ..Config::default() });
     let mut fired = Vec::new();
     replica.append(now(5), batch(&["a"], 5), Origin::Client, Acks::All).unwrap();
     assert!(replica.needs_sync(now(5).at));
     replica.wait_committed(Offset(1), 11);
     replica.watch(Isolation::HighWatermark, 12);
-    let job = replica.start_sync(now(7).at).unwrap();
+    let job = replica.start_sync(now(7).at, None).unwrap();
     assert!(!replica.needs_sync(now(5).at), "one at a time");
     replica.append(now(6), batch(&["b"], 6), Origin::Client, Acks::All).unwrap();
     replica.wait_committed(Offset(2), 13);
@@ -95,7 +95,7 @@ fn group_commit_waits_for_the_sync_that_covers_it() {
     assert_eq!(values(&mut replica, &Read::default()), [(0, "a".into())]);
     assert_eq!(values(&mut replica, &Read { isolation: Isolation::LogEnd, ..Read::default() }).len(), 2);
     assert!(replica.needs_sync(now(7).at));
-    let job = replica.start_sync(now(7).at).unwrap();
+    let job = replica.start_sync(now(7).at, None).unwrap();
     replica.cancel(13);
     replica.sync_done(now(8), job.run());
     fired.clear();
@@ -212,10 +212,10 @@ fn read_committed_stops_at_the_last_stable_offset() {
 #[test]
 fn a_restart_keeps_what_was_acknowledged() {
     let disk = MemoryDisk::new(1);
-    let config = Config { flush_messages: 1, ..Config::default() };
+    let config = Config { flush_messages: Some(1), ..Config::default() };
     let mut before = replica(&disk, config.clone());
     before.append(now(5), batch(&["a"], 5), Origin::Client, Acks::All).unwrap();
-    let job = before.start_sync(now(5).at).unwrap();
+    let job = before.start_sync(now(5).at, None).unwrap();
     before.sync_done(now(5), job.run());
     before.append(now(5), batch(&["b"], 5), Origin::Client, Acks::All).unwrap();
     disk.lose_power();

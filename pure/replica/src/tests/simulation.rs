@@ -125,7 +125,7 @@ impl World {
             segment_bytes: 300 + u32::try_from(rng.next_u64() % 1000).unwrap(),
             index_interval_bytes: 100,
             file_delete_delay_ms: 10,
-            flush_messages: if durable { 1 } else { u64::MAX },
+            flush_messages: Some(if durable { 1 } else { u64::MAX }),
             flush_ms: if rng.next_u64().is_multiple_of(2) { 300 } else { u64::MAX },
             min_insync_replicas: 1 + u32::try_from(rng.next_u64() % 2).unwrap(),
             ..Config::default()
@@ -449,7 +449,7 @@ impl World {
         let Some(replica) = &mut node.replica else { return };
         match node.sync.take() {
             Some(job) => replica.sync_done(now, job.run()),
-            None if replica.needs_sync(now.at) => node.sync = replica.start_sync(now.at),
+            None if replica.needs_sync(now.at) => node.sync = replica.start_sync(now.at, None),
             None => {}
         }
     }

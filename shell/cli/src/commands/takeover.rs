@@ -304,6 +304,13 @@ impl Report {
         if found.last_user == LastUser::Crashed && !config.is_controller_alone {
             self.notes.push("the last shutdown was unclean, so Kafka will recover its logs at startup".to_owned());
         }
+        let journals = config.data_dirs.iter().flat_map(|path| server::JOURNAL_FILES.map(|name| path.join(name)));
+        if let Some(journal) = journals.into_iter().find(|path| found.last_user != LastUser::Kafka && path.exists()) {
+            self.blockers.push(format!(
+                "{} may have acknowledged records that Kafka would not find. Run `{fix_command}` to write them to their segments",
+                journal.display()
+            ));
+        }
         self.blockers.extend(found.refuse_remote().err());
         self.blockers.extend(found.refuse_unfinished_moves().err());
         let damaged_in =

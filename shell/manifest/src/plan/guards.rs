@@ -22,6 +22,8 @@ enum Rule {
     /// Lower is worse, down to this value.
     Higher(i64),
     Lower,
+    /// As `Lower`. The highest value is also reported if there is none, and any value but 1 then ends the wait for the disk.
+    FlushMessages,
     /// The safe value.
     Switch(bool),
     Policy,
@@ -42,7 +44,7 @@ pub const GUARDS: &[Guard] = &[
     guard("vltava.remote.backup.enable", "vltava.log.remote.backup.enable", Rule::Switch(true), Risk::Durability),
     guard("unclean.leader.election.enable", "unclean.leader.election.enable", Rule::Switch(false), Risk::Durability),
     guard(MIN_ISR, MIN_ISR, Rule::Higher(1), Risk::Durability),
-    guard("flush.messages", "log.flush.interval.messages", Rule::Lower, Risk::Durability),
+    guard("flush.messages", "log.flush.interval.messages", Rule::FlushMessages, Risk::Durability),
     guard("flush.ms", "log.flush.interval.ms", Rule::Lower, Risk::Durability),
     guard(PROTECTION, "", Rule::Switch(true), Risk::Unprotect),
     guard("", metadata::deletion_protection::BROKER_SETTING, Rule::Switch(true), Risk::Unprotect),
@@ -64,6 +66,11 @@ impl Guard {
                 number(after).unwrap_or(lowest) < number(before).filter(|it| *it >= lowest).unwrap_or(i64::MAX)
             }
             Rule::Lower => number(after).unwrap_or(i64::MAX) > number(before).unwrap_or(0),
+            Rule::FlushMessages => match (number(before), number(after)) {
+                (_, Some(1)) => false,
+                (Some(i64::MAX), after) => after.is_some(),
+                (before, after) => after.unwrap_or(i64::MAX) > before.unwrap_or(0),
+            },
             Rule::Switch(safe) => {
                 let is_safe = |text: &str| text.eq_ignore_ascii_case("true") == safe;
                 // Without a cluster default, a switch that is not reported is off.

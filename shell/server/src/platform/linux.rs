@@ -42,6 +42,13 @@ pub fn read_direct(file: &File, position: u64, into: &mut [u8]) -> Option<io::Re
     }
 }
 
+/// Opens a file again, for writes that bypass the page cache and are durable when they return. `None` if the file system or the
+/// descriptor limit does not allow it.
+pub fn reopen_for_durable_writes(file: &File) -> Option<File> {
+    let path = format!("/proc/self/fd/{}", file.as_raw_fd());
+    File::options().write(true).custom_flags(libc::O_DIRECT | libc::O_DSYNC).open(path).ok()
+}
+
 /// Reserves space up to `length` without changing the file's length.
 pub fn reserve(file: &File, length: u64) -> io::Result<()> {
     match fallocate(file, FallocateFlags::KEEP_SIZE, 0, length) {

@@ -24,6 +24,11 @@ pub fn reserve(_file: &File, _length: u64) -> io::Result<()> {
     Ok(())
 }
 
+/// Only an fsync empties the drive's cache here.
+pub fn reopen_for_durable_writes(_file: &File) -> Option<File> {
+    None
+}
+
 /// `await_write_back` does all the work here.
 pub fn start_write_back(_file: &File, _range: &Range<u64>) {}
 

@@ -10,9 +10,10 @@ use broker::types::Timestamp;
 use rustix::io::{Errno, pread, pwritev};
 use std::fs::File;
 use std::io::{self, IoSlice};
+use std::os::unix::fs::FileExt;
 use std::path::PathBuf;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering::Relaxed};
+use std::sync::{Arc, OnceLock};
 
 /// The most buffers in one vectored write (`IOV_MAX` on Linux and macOS).
 const PIECES_PER_CALL_MAX: usize = 1024;
@@ -45,6 +46,8 @@ struct Inner {
     latency: Arc<DiskLatency>,
     /// The bytes written since the last sync.
     unsynced: AtomicU64,
+    /// The same file for `write_durably`, if the file system has direct I/O.
+    direct: OnceLock<Option<File>>,
     _descriptor: Descriptor,
 }
 
@@ -64,6 +67,7 @@ impl LocalFile {
             in_doubt: AtomicBool::new(false),
             latency,
             unsynced: AtomicU64::new(0),
+            direct: OnceLock::new(),
             _descriptor: Descriptor::by_file(),
         };
         LocalFile { inner: Arc::new(inner) }
@@ -136,6 +140,18 @@ impl DiskFile for LocalFile {
         self.inner.paced.note_written(position..position + bytes);
         self.inner.changes.fetch_add(1, Relaxed);
         self.on("write", result)
+    }
+
+    fn write_durably(&self, position: u64, bytes: &[u8]) -> DiskResult<()> {
+        let write = |direct: &File| self.inner.paced.check().and_then(|()| direct.write_all_at(bytes, position));
+        let direct = self.inner.direct.get_or_init(|| platform::reopen_for_durable_writes(self.raw()));
+        match direct.as_ref().map(|direct| self.inner.latency.time(Call::Sync, bytes.len() as u64, || write(direct))) {
+            // The alignment may not be enough for direct I/O.
+            Some(result) if !result.as_ref().is_err_and(|error| error.kind() == io::ErrorKind::InvalidInput) => {
+                self.on("write", result)
+            }
+            Some(_) | None => self.write_at(position, &[bytes]).and_then(|()| self.sync()),
+        }
     }
 
     fn read_at(&self, position: u64, into: &mut [u8]) -> DiskResult<usize> {

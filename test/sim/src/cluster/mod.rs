@@ -110,7 +110,7 @@ impl Faults {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Power {
     Stays,
-    /// Any machine; acknowledged records are fsynced (F1). `outage` covers those that are not.
+    /// Any machine, or all at once. Acknowledged records are durable by default, or through `flush.messages=1`.
     GoesAnywhere,
     /// Only this machine; unsynced records survive in the others' page caches.
     GoesAt(usize),
@@ -312,7 +312,8 @@ impl Cluster {
 
     /// Gives every topic up to three replicas. Most topics keep `min.insync.replicas=2`.
     fn shape_topics(&mut self) {
-        let (replicas, power) = (self.replicas(), self.faults.power);
+        let replicas = self.replicas();
+        let risks_page_cache = self.scenario.sets_flush_messages && matches!(self.faults.power, Power::GoesAt(_));
         for topic in &mut self.scenario.topics {
             let rng = &mut self.scenario.rng;
             topic.replicas = replicas;
@@ -321,7 +322,7 @@ impl Cluster {
                 topic.configs.push(("min.insync.replicas".to_owned(), "1".to_owned()));
             }
             // With `min.insync.replicas=1`, a power loss would lose records that are only in the leader's page cache (F1).
-            if alone && matches!(power, Power::GoesAt(_)) || rng.one_in(6) {
+            if alone && risks_page_cache || rng.one_in(6) {
                 topic.configs.push(("flush.messages".to_owned(), "1".to_owned()));
             }
         }
@@ -374,8 +375,10 @@ impl Cluster {
         if mix.has(Part::Transactions) {
             common.extend(exactly_once::settings(rng, count));
         }
-        if self.faults.power == Power::GoesAnywhere {
-            common.push(("log.flush.interval.messages", "1".to_owned()));
+        // By default only one copy may be durable, which must then not be the damaged one (F1).
+        let loses_any_power = self.faults.power == Power::GoesAnywhere;
+        if self.scenario.sets_flush_messages || loses_any_power && self.flips.is_some() {
+            common.push(crate::scenario::flush_messages(loses_any_power));
         }
         common.extend(crate::scenario::fetch_session_slots(rng));
         common.extend(self.shape.setting());
@@ -421,6 +424,7 @@ impl Cluster {
                 disks: self.directories.of(process, first_disk),
                 unmounted: None,
                 frozen: None,
+                journal_faults: Default::default(),
                 settings: settings.unwrap_or_else(|problems| panic!("the settings are refused: {problems:?}")),
                 shards: self.shape.shards.unwrap_or(1 + u16::try_from(rng.below(3)).expect("small")),
                 host: Sim::host(process),

@@ -65,6 +65,7 @@ pub(super) fn cluster(seed: u64, kind: Kind) -> Cluster {
     let topic = NewTopic { name: Text::from_static("t0"), partitions: 3, replicas: 3, configs: Vec::new() };
     oracle.natures.insert(topic.name.clone(), Nature::default());
     let scenario = Scenario {
+        sets_flush_messages: false,
         kind,
         mix: kind.mix(&mut Rng::new(seed)),
         rng: Rng::new(seed),

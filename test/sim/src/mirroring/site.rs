@@ -68,14 +68,15 @@ impl Site {
             ("replica.lag.time.max.ms", 1000 + rng.below(2000)),
             ("max.incremental.fetch.session.cache.slots", pick(rng, &[0, 1000, 1000, 1000])),
         ];
-        let is_flushed = rng.one_in(3);
-        numbers.extend(is_flushed.then_some(("log.flush.interval.messages", 1)));
+        let (sets_flush_messages, syncs_each) = (crate::scenario::sets_flush_messages(rng), rng.one_in(3));
+        let flush_messages = if syncs_each { 1 } else { i64::MAX.cast_unsigned() };
+        numbers.extend(sets_flush_messages.then_some(("log.flush.interval.messages", flush_messages)));
         numbers.extend(rng.one_in(3).then_some(("metadata.log.max.record.bytes.between.snapshots", 4000)));
         let texts = [("auto.create.topics.enable", "false".to_owned()), ("vltava.cluster.id", id.to_owned())];
         Site {
             id,
             voters: if count == 3 { 3 } else { 1 },
-            may_lose_power: match is_flushed {
+            may_lose_power: match syncs_each || !sets_flush_messages {
                 true => processes.clone(),
                 false => Vec::from_iter((count == 3).then(|| pick(rng, &processes))),
             },
@@ -113,6 +114,7 @@ impl Site {
             disks: vec![MemoryDisk::new(rng.next_u64())],
             unmounted: None,
             frozen: None,
+            journal_faults: Default::default(),
             settings: settings.unwrap_or_else(|problems| panic!("the settings are refused: {problems:?}")),
             shards: pick(rng, &[1, 1, 2]),
             host: Sim::host(self.process(node)),

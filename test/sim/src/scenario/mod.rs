@@ -195,6 +195,17 @@ pub(crate) struct Scenario {
     pub fleeting: Vec<Text>,
     /// The bootstrap servers.
     pub hosts: Vec<String>,
+    /// The brokers have `log.flush.interval.messages`, so no commit waits for the disk unless that is 1.
+    pub sets_flush_messages: bool,
+}
+
+/// Whether a run has Kafka's rule for fsyncs instead of the default. It takes no draw.
+pub(crate) fn sets_flush_messages(rng: &Rng) -> bool {
+    Rng::new(rng.clone().next_u64().rotate_left(29)).one_in(3)
+}
+
+pub(crate) fn flush_messages(syncs_each: bool) -> (&'static str, String) {
+    ("log.flush.interval.messages", if syncs_each { 1 } else { i64::MAX }.to_string())
 }
 
 /// In some runs no fetch gets an incremental session, so consumers and followers depend on implicit ones. It takes no draw.
@@ -228,7 +239,10 @@ pub fn run(seed: u64, kind: Option<Kind>, print: bool) -> Outcome {
         producers_last: alone,
     })));
     let hosts = vec![Sim::host(0)];
-    let mut scenario = Scenario { kind, mix, rng, oracle, topics: Vec::new(), fleeting: Vec::new(), hosts };
+    // Kafka does not replay the journal.
+    let sets_flush_messages = kind == Kind::Kafka || sets_flush_messages(&rng);
+    let (topics, fleeting) = Default::default();
+    let mut scenario = Scenario { kind, mix, rng, oracle, topics, fleeting, hosts, sets_flush_messages };
     if kind == Kind::Tiered {
         return cluster::tiered::run(scenario, seed, print);
     }
@@ -337,8 +351,8 @@ impl Scenario {
             ("log.cleaner.backoff.ms", (50 + rng.below(500)).to_string()),
             ("log.segment.delete.delay.ms", rng.below(1000).to_string()),
         ];
-        if matches!(self.kind, Kind::PowerLosses | Kind::Kafka) {
-            given.push(("log.flush.interval.messages", "1".to_owned()));
+        if self.sets_flush_messages {
+            given.push(flush_messages(matches!(self.kind, Kind::PowerLosses | Kind::Kafka)));
         }
         given.extend(fetch_session_slots(rng));
         let settings = Settings::read(given.iter().map(|(name, value)| (*name, value.as_str())));
@@ -347,6 +361,7 @@ impl Scenario {
             disks: vec![MemoryDisk::new(rng.next_u64())],
             unmounted: None,
             frozen: None,
+            journal_faults: Default::default(),
             settings,
             shards: 1 + u16::try_from(rng.below(4)).expect("small"),
             host: Sim::host(0),

@@ -14,20 +14,23 @@ const DUE_PER_TURN: usize = 256;
 const TURN_MS: u64 = 1;
 
 impl Replicas {
-    /// Starts a sync if the partition needs one, and schedules its maintenance.
+    /// Starts a sync or queues a commit if the partition needs one, and schedules its maintenance.
     pub(super) fn schedule_flush(&mut self, context: &mut Context, partition: TopicPartition) {
         let now = context.now.at;
         if self.table.is_held(partition) {
             return;
         }
-        let Some(replica) = self.table.replica(partition) else {
+        let Some((replica, directory)) = self.table.replica_with_directory(partition) else {
             return;
         };
         let flush_ms = replica.log().map_or(u64::MAX, |log| log.config().flush_ms);
         if replica.needs_sync(now)
-            && let Some(job) = replica.start_sync(now)
+            && let Some(job) = replica.start_sync(now, self.directories[directory].journal.as_ref())
         {
             context.start_job(JobFor::Partition(partition), Job::Log(log::Job::Sync(job)));
+        }
+        if replica.queue_for_journal() {
+            self.work.commits.queue(directory, partition);
         }
         self.flush_within(context, flush_ms.clamp(1, FLUSH_AFTER_MS));
     }
@@ -103,7 +106,7 @@ impl Replicas {
             return;
         }
         let is_moving = self.table.is_moving(partition);
-        let Some(replica) = self.table.replica(partition) else {
+        let Some((replica, directory)) = self.table.replica_with_directory(partition) else {
             return;
         };
         replica.set_cleaning_paused(is_moving);
@@ -116,7 +119,8 @@ impl Replicas {
         if self.work.retention.is_used_up() && replica.log().is_some_and(|log| log.is_retention_due(now)) {
             self.work.retention.wait(context, partition);
         }
-        let sync = if replica.needs_sync(now.at) { replica.start_sync(now.at) } else { None };
+        let journal = self.directories[directory].journal.as_ref();
+        let sync = if replica.needs_sync(now.at) { replica.start_sync(now.at, journal) } else { None };
         jobs.extend(sync.map(log::Job::Sync));
         let start = replica.request_start_checkpoint();
         if replica.take_new_evidence() {

@@ -1,6 +1,7 @@
 //! Dispatches operations to the replicas, and runs the work that follows from them.
 
 mod cleaner_throttle;
+mod commits;
 mod fetch;
 mod maintenance;
 mod mirror;
@@ -42,6 +43,7 @@ pub(super) struct Work {
     next_round_at: Option<Instant>,
     /// When the quiescent partitions that are due are maintained next.
     quiescent_at: Option<Instant>,
+    commits: commits::Commits,
     pub cleaner: cleaner_throttle::CleanerThrottle,
     retention: retention_slices::RetentionSlices,
 }
@@ -57,6 +59,7 @@ impl Work {
             flush_at: None,
             next_round_at: None,
             quiescent_at: None,
+            commits: Default::default(),
             cleaner: cleaner_throttle::CleanerThrottle::new(cleaner_queue),
             retention: Default::default(),
         }

@@ -58,7 +58,7 @@ impl Replicas {
         }
         let committed = appended.end_offset <= replica.high_watermark();
         // acks=1 covers only the leader's copy, which must be synced if `flush.messages=1`.
-        let syncs = replica.log().is_some_and(|log| log.config().flush_messages == 1);
+        let syncs = replica.log().is_some_and(|log| log.config().flush_messages == Some(1));
         self.space.note_accepted(context);
         let records = u64::try_from(appended.end_offset.minus(appended.base_offset)).unwrap_or(0);
         context.metrics.appended(partition.topic, records, bytes as u64);

@@ -36,8 +36,8 @@ pub const TABLE: &[Definition] = &[
         .broker_default("log.segment.delete.delay.ms")
         .doc("Delay before the files of a deleted segment are removed, so that reads in progress can finish."),
     long("flush.messages", "9223372036854775807").at_least(1).broker_default("log.flush.interval.messages").doc(
-        "Number of records after which a partition is flushed with fsync. With 1, a write is acknowledged \
-         only after its fsync.",
+        "Number of records after which each replica is flushed with fsync. With 1, a write is acknowledged \
+         only after that. Any other value, even the default, ends the wait for one copy on disk that applies while it is not set.",
     ),
     long("flush.ms", "9223372036854775807")
         .at_least(0)

@@ -59,10 +59,11 @@ fn import_metadata(config: &Config, stays: bool, replaces: bool) -> Result<Optio
     Ok(earlier)
 }
 
-/// Prepares a rollback to Kafka. In ZooKeeper mode, updates Kafka's znodes and restores its `meta.properties` format.
-/// In KRaft mode, corrects the controller listener's name.
+/// Prepares a rollback to Kafka: replays the journals after a crash. In ZooKeeper mode, updates Kafka's znodes and restores its
+/// `meta.properties` format. In KRaft mode, corrects the controller listener's name.
 pub fn give_back(config: &Config) -> Result<(), String> {
     let disks = claim(&config.data_dirs)?;
+    broker::empty_journals(&disks)?;
     if let Some((disk, _)) = find_wrong_listener(config, &disks)?
         && let Some(name) = broker::controller_listener(&config.settings)
     {

@@ -66,6 +66,11 @@ impl<T> JobQueue<T> {
         needs_thread
     }
 
+    /// For a queue whose jobs need no memory.
+    pub fn take_all(&self) -> Vec<T> {
+        self.lock().waiting.drain(..).map(|(job, _)| job).collect()
+    }
+
     fn lock(&self) -> MutexGuard<'_, State<T>> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }

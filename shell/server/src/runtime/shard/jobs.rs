@@ -3,7 +3,7 @@
 //! have the same threads for all shards.
 //!
 //! For each directory, a shard has up to four threads for syncs and cold reads, and two for compaction and other long
-//! work. Checkpoints have a low priority, and one thread for each directory.
+//! work. Checkpoints have a low priority, and one thread for each directory. Another writes its journal for all shards.
 //!
 //! A broker runs up to 32 downloads and 6 uploads, as far as their memory allows, also at a low priority.
 
@@ -48,8 +48,8 @@ impl SharedPools {
 
     fn start(&self, key: (usize, JobClass), ticket: Ticket, job: Job, mailbox: &Mailbox) {
         let queue = queue_of(&mut self.queues.lock().unwrap_or_else(PoisonError::into_inner), key, &self.budget);
-        let (memory, is_remote) = (job.memory(), matches!(key.1, JobClass::Remote(_)));
-        let threads_max = threads_max(key.1) * if has_low_priority(key.1) { 1 } else { SHARED_THREADS_FACTOR };
+        let memory = job.memory();
+        let threads_max = threads_max(key.1) * if is_shared(key.1) { 1 } else { SHARED_THREADS_FACTOR };
         if !queue.push((ticket, job, mailbox.clone()), memory, threads_max) {
             return;
         }
@@ -58,9 +58,13 @@ impl SharedPools {
             if has_low_priority(key.1) {
                 platform::lower_thread_priority();
             }
-            work(&queue, SHARED_THREAD_KEPT);
+            if key.1 == JobClass::Commit { commit(&queue) } else { work(&queue, SHARED_THREAD_KEPT) }
         };
-        let name = if is_remote { "bucket-job" } else { "storage-job" };
+        let name = match key.1 {
+            JobClass::Remote(_) => "bucket-job",
+            JobClass::Commit => "journal",
+            JobClass::Foreground | JobClass::Background | JobClass::Checkpoint | JobClass::Schemas => "storage-job",
+        };
         if let Err(error) = std::thread::Builder::new().name(name.to_owned()).spawn(run) {
             tracing::error!("cannot start a {name} thread: {error}");
             let _ = mailbox.send(Mail::Fatal);
@@ -79,7 +83,7 @@ impl JobPools {
             JobTarget::File(file) => LocalFile::of(file).latency().number(),
         });
         let class = job.class();
-        if job.memory().is_some() || has_low_priority(class) {
+        if job.memory().is_some() || is_shared(class) {
             return self.shared.start((directory, class), ticket, job, mailbox);
         }
         let queue = queue_of(&mut self.own, (directory, class), &self.shared.budget);
@@ -93,6 +97,10 @@ fn queue_of(queues: &mut Queues, key: (usize, JobClass), budget: &Arc<Budget>) -
     Arc::clone(queues.entry(key).or_insert_with(|| JobQueue::new(budget)))
 }
 
+fn is_shared(class: JobClass) -> bool {
+    has_low_priority(class) || class == JobClass::Commit
+}
+
 /// These compute for milliseconds at a time, which would delay a shard on the same core.
 fn has_low_priority(class: JobClass) -> bool {
     matches!(class, JobClass::Remote(_) | JobClass::Checkpoint)
@@ -102,7 +110,7 @@ fn threads_max(class: JobClass) -> usize {
     match class {
         JobClass::Foreground => 4,
         JobClass::Background | JobClass::Remote(remote::JobClass::Sweep) => 2,
-        JobClass::Checkpoint | JobClass::Schemas | JobClass::Remote(remote::JobClass::Backup) => 1,
+        JobClass::Commit | JobClass::Checkpoint | JobClass::Schemas | JobClass::Remote(remote::JobClass::Backup) => 1,
         JobClass::Remote(remote::JobClass::Upload) => 6,
         JobClass::Remote(remote::JobClass::Download | remote::JobClass::Control) => 32,
     }
@@ -115,6 +123,19 @@ fn work(queue: &Queue, wait: Duration) {
         if !mailbox.is_closed() {
             let done = catch_unwind(AssertUnwindSafe(|| job.run()));
             let _ = mailbox.send(done.map_or(Mail::Fatal, |done| Mail::JobDone { ticket, done, memory }));
+        }
+    }
+}
+
+/// Runs all waiting commits in one write, again and again. Each shard has at most one.
+fn commit(queue: &Queue) {
+    while let Some((first, _)) = queue.next(SHARED_THREAD_KEPT) {
+        let all = std::iter::once(first).chain(queue.take_all());
+        let (jobs, senders): (Vec<_>, Vec<_>) = all.map(|(ticket, job, mailbox)| (job, (ticket, mailbox))).unzip();
+        let mut outcomes = catch_unwind(AssertUnwindSafe(|| Job::run_together(jobs.into_iter()))).into_iter().flatten();
+        for (ticket, mailbox) in senders {
+            let _ =
+                mailbox.send(outcomes.next().map_or(Mail::Fatal, |done| Mail::JobDone { ticket, done, memory: None }));
         }
     }
 }

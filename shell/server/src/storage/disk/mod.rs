@@ -11,7 +11,7 @@ use crate::platform::descriptors;
 use crate::storage::disk_latency::{Call, DiskLatency};
 use crate::storage::file::LocalFile;
 use crate::storage::write_back::{Limit, PacedFile, WriteBack};
-use broker::log::{Disk, DiskError, DiskResult, DynDisk, ErrorKind, Open, Space};
+use broker::log::{Disk, DiskError, DiskFile, DiskResult, DynDisk, ErrorKind, Open, Space};
 use broker::types::{Rng, Uuid};
 use rustix::fs::{FlockOperation, fcntl_lock, flock};
 use rustix::io::Errno;
@@ -19,12 +19,18 @@ use std::fmt;
 use std::fs::{DirBuilder, File, OpenOptions};
 use std::hash::{BuildHasher, RandomState};
 use std::io::{self, Read, Write};
+use std::ops::RangeInclusive;
 use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Weak};
 
 /// Kafka's name for the lock file of a log directory.
 pub(crate) const LOCK: &str = ".lock";
+/// Each of the journal's files takes a hundredth of the file system, within these bounds. A larger one lets more appends share the
+/// fsync of their segment, and takes longer to replay.
+const JOURNAL_FILE_BYTES: RangeInclusive<u32> = 64 << 10..=64 << 20;
+/// How many files `sync_files` has open at once.
+const SYNCED_AT_ONCE_MAX: usize = 16;
 
 /// A locked log directory. The lock is released when the last clone is dropped.
 #[derive(Clone, Debug)]
@@ -38,6 +44,7 @@ pub struct LocalDisk {
 struct Inner {
     root: Arc<Root>,
     boot_id: Uuid,
+    journal_file_bytes: u32,
     latency: Arc<DiskLatency>,
     _lock: File,
     /// Dropped after `lock`, so that an observer never sees the lock as released before it is.
@@ -61,7 +68,11 @@ impl LocalDisk {
         let root = Arc::new(Root::open(root).map_err(|error| unusable("use", error))?);
         let lock = lock(root.path())?;
         let latency = DiskLatency::new(root.path());
-        let inner = Inner { root, boot_id: boot_id(), latency, _lock: lock, held: Arc::default() };
+        let total_bytes =
+            rustix::fs::statvfs(root.path()).map_or(0, |stat| stat.f_blocks.saturating_mul(stat.f_frsize));
+        let share = u32::try_from(total_bytes / 100).unwrap_or(u32::MAX);
+        let journal_file_bytes = share.clamp(*JOURNAL_FILE_BYTES.start(), *JOURNAL_FILE_BYTES.end());
+        let inner = Inner { root, boot_id: boot_id(), journal_file_bytes, latency, _lock: lock, held: Arc::default() };
         Ok(LocalDisk { inner: Arc::new(inner), is_preferred: false })
     }
 
@@ -269,6 +280,23 @@ impl Disk for LocalDisk {
         self.checked("sync", path, |full| File::open(full)?.sync_all())
     }
 
+    fn sync_files(&self, paths: &[String]) -> DiskResult<()> {
+        let open = |path: &String| match self.open(path, Open::Read) {
+            Err(error) if error.kind == ErrorKind::NotFound => None,
+            opened => Some(opened),
+        };
+        for paths in paths.chunks(SYNCED_AT_ONCE_MAX) {
+            let files = paths.iter().filter_map(open).collect::<DiskResult<Vec<LocalFile>>>()?;
+            // The disk then writes them together, and the file system commits their metadata once.
+            files
+                .iter()
+                .skip(1)
+                .for_each(|file| platform::start_write_back(file.raw(), &(0..i32::MAX.cast_unsigned().into())));
+            files.iter().try_for_each(DiskFile::sync)?;
+        }
+        Ok(())
+    }
+
     fn read_small(&self, path: &str, bytes_max: usize) -> DiskResult<Vec<u8>> {
         self.on("read", path, |full| {
             let mut bytes = Vec::new();
@@ -309,6 +337,10 @@ impl Disk for LocalDisk {
             let bytes = |blocks: u64| blocks.saturating_mul(stat.f_frsize);
             Ok(Space { total_bytes: bytes(stat.f_blocks), usable_bytes: bytes(stat.f_bavail) })
         })
+    }
+
+    fn journal_file_bytes(&self) -> u32 {
+        self.inner.journal_file_bytes
     }
 
     fn files_too_many(&self) -> usize {

@@ -70,7 +70,6 @@ impl Plan {
             directories: if rng.one_in(4) { 2 } else { 1 },
             min_isr: if rng.one_in(2) || is_outage { 2 } else { 1 },
             has_pair: rng.one_in(3) || trial == Trial::Restarts(History::RebootInTurn),
-            // Both replicas of a pair may lose power, which only an fsync survives (F1 in pure/log/FAULT_MODEL.md).
             flushes: rng.one_in(4),
             has_prelude: rng.one_in(5),
             is_visited: rng.below(3) > 0,
@@ -89,9 +88,7 @@ impl Plan {
         let partitions = i32::try_from(self.nodes).expect("few");
         let flush = |flushes: bool| Vec::from_iter(flushes.then(|| ("flush.messages".to_owned(), "1".to_owned())));
         let triple = NewTopic { name: TRIPLE, partitions, replicas: 3, configs: flush(self.flushes) };
-        // Both of the pair's nodes may lose power, which only an fsync survives.
-        let flush = flush(self.flushes || matches!(self.trial, Trial::Outage(Sickness::PowerLoss)));
-        let configs = [flush, vec![("min.insync.replicas".to_owned(), "1".to_owned())]].concat();
+        let configs = [flush(self.flushes), vec![("min.insync.replicas".to_owned(), "1".to_owned())]].concat();
         let pair = self.has_pair.then_some(NewTopic { name: PAIR, partitions: 3, replicas: 2, configs });
         [triple].into_iter().chain(pair).collect()
     }
@@ -104,6 +101,7 @@ impl Plan {
             disks: ROOTS[..self.directories].iter().map(|root| MemoryDisk::new(rng.next_u64()).named(root)).collect(),
             unmounted: None,
             frozen: None,
+            journal_faults: Default::default(),
             settings: settings.unwrap_or_else(|problems| panic!("the settings are refused: {problems:?}")),
             shards: self.shape.shards.unwrap_or(*pick(rng, &[1, 1, 2])),
             host: Sim::host(process),
