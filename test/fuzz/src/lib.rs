@@ -11,6 +11,7 @@ mod consumer_groups;
 mod coordinator_records;
 mod csv;
 mod damage;
+mod journal;
 mod legacy_messages;
 mod local_copy;
 mod log_directory;
@@ -57,6 +58,7 @@ impl Tally {
             scram_users::run(&mut Rng::new(case));
             legacy_messages::run(&mut Rng::new(case));
             unread::run(&mut Rng::new(case));
+            journal::run(&mut Rng::new(case));
             manifests::run(&mut Rng::new(case));
             cidr::run(&mut Rng::new(case));
             conditions::run(&mut Rng::new(case));

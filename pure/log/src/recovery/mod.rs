@@ -210,7 +210,8 @@ impl Recovery {
         let has_crashed = self.trust != Trust::Stopped && !evidence.is_takeover;
         let uncertain_from = if has_crashed { log.synced_offset() } else { log.end };
         log.load_arrivals(self.now.wall, &contents, uncertain_from, &last_writes, &mut report.notes)?;
-        if self.trust == Trust::Killed {
+        // With `flush.messages=1`, every append was synced, and only its checkpoint is outdated.
+        if self.trust == Trust::Killed && self.config.flush_messages != Some(1) {
             log.verification = Verification::of(log.synced_offset()..log.end);
         }
         self.write_derived_files(&mut log, &epochs)?;

@@ -9,6 +9,7 @@ mod discard;
 mod fixtures;
 mod follower_append;
 mod idle;
+mod journal;
 mod kafka;
 mod many_producers;
 mod model;
