@@ -32,6 +32,7 @@ End-to-end suites; see test/conform/README.md:
   chain [--minutes N]     test exactly-once processing through kills
   chaos [--minutes N]     inject process and network faults; needs root
   pauses [OPTIONS]        measure write pauses with one sick node; needs root
+  power-cuts [OPTIONS]    cut the power of nodes on loop devices; needs root
   neighbors [OPTIONS]     run badly behaved clients against a memory budget
   takeover [OPTIONS]      migrate a Kafka cluster in place, then roll back
   ensemble [OPTIONS]      migrate Kafka 3.9, then inject ZooKeeper failures
@@ -55,7 +56,7 @@ fn main() -> ExitCode {
         "compare" => suites::compare(options),
         "bench" => suites::bench(options),
         "roundtrip" | "crash" | "chain" | "chaos" | "pauses" | "takeover" | "ensemble" | "drills" | "tiered"
-        | "neighbors" | "shared" => suites::conform(command, options),
+        | "power-cuts" | "neighbors" | "shared" => suites::conform(command, options),
         "" | "help" | "--help" => {
             println!("{USAGE}");
             Ok(())

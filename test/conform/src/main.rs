@@ -1,6 +1,6 @@
 //! The command line for installing the clients and running drills, soak tests and external suites.
 
-use conform_suite::chaos::pauses;
+use conform_suite::chaos::{pauses, power_cuts};
 use conform_suite::history::History;
 use conform_suite::{chain, chaos, crash, drills, ensemble, foreign, neighbors, nodes, roundtrip, shared, takeover};
 use std::path::{Path, PathBuf};
@@ -29,6 +29,10 @@ const USAGE: &str = "usage: vltava-conform COMMAND
          [--seconds N] [--bin PATH] [--kafka CLASSPATH]
       Measure how long writes pause while one of three nodes is sick,
       observing each fault for at most N seconds (50); needs root
+  power-cuts [--modes single,all,one-of-three] [--rounds N] [--seed N]
+             [--file-system ext4|xfs] [--bin PATH] [--set KEY=VALUE]...
+      Cut the power of nodes on loop devices under load, N times (200) in
+      each mode, and verify what was acknowledged; needs root
   neighbors [OPTIONS]
       Run badly behaved clients against brokers with a memory budget; see
       neighbors --help
@@ -46,7 +50,7 @@ const USAGE: &str = "usage: vltava-conform COMMAND
       Control a node of the cluster that `shared` started";
 
 /// The options of our own commands.
-const OPTIONS: [&str; 13] = [
+const OPTIONS: [&str; 16] = [
     "--lines",
     "--records",
     "--seed",
@@ -60,6 +64,9 @@ const OPTIONS: [&str; 13] = [
     "--rate",
     "--systems",
     "--faults",
+    "--modes",
+    "--file-system",
+    "--set",
 ];
 
 fn main() -> ExitCode {
@@ -104,6 +111,8 @@ fn run(arguments: &[String]) -> Result<(), String> {
         "chaos-inside" => chaos::run_inside(&chaos_options(options)?),
         "pauses" => pauses::run(&pause_options(options)?, options),
         "pauses-inside" => pauses::run_inside(&pause_options(options)?),
+        "power-cuts" => power_cuts::run(&power_cut_options(options)?, options),
+        "power-cuts-inside" => power_cuts::run_inside(&power_cut_options(options)?),
         "takeover" => {
             let minutes = option(options, "--minutes", 20)?;
             takeover::migrate_and_roll_back(&takeover::Options {
@@ -169,6 +178,22 @@ fn pause_options(options: &[String]) -> Result<pauses::Options, String> {
     selected.binary = word(options, "--bin")?.map(PathBuf::from);
     selected.kafka = word(options, "--kafka")?;
     Ok(selected)
+}
+
+fn power_cut_options(options: &[String]) -> Result<power_cuts::Options, String> {
+    let settings = (0..options.len()).filter(|at| options[*at] == "--set");
+    Ok(power_cuts::Options {
+        modes: power_cuts::Mode::select(word(options, "--modes")?.as_deref())?,
+        rounds: option(options, "--rounds", 200)?,
+        seed: seed(options)?,
+        file_system: match word(options, "--file-system")?.as_deref() {
+            None | Some("ext4") => power_cuts::FileSystem::Ext4,
+            Some("xfs") => power_cuts::FileSystem::Xfs,
+            Some(_) => return Err("--file-system takes ext4 or xfs".to_owned()),
+        },
+        binary: word(options, "--bin")?.map(PathBuf::from),
+        settings: settings.map(|at| options.get(at + 1).cloned().ok_or(USAGE)).collect::<Result<_, _>>()?,
+    })
 }
 
 fn nodes(options: &[String], default: u64) -> Result<usize, String> {

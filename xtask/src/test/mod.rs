@@ -135,6 +135,8 @@ const LONG: Tier = Tier {
         "cargo xtask applications rate --bin target/release/vltava",
         "cargo xtask roundtrip",
         "cargo xtask crash",
+        "cargo xtask power-cuts --bin target/release/vltava",
+        "cargo xtask power-cuts --bin target/release/vltava --file-system xfs --rounds 50",
         "cargo xtask chain",
         "cargo xtask pauses --bin target/release/vltava",
         "cargo xtask neighbors --bin target/release/vltava",

@@ -4,11 +4,13 @@
 //! The test re-executes itself in private network, mount and PID namespaces, so it leaves nothing behind however it
 //! exits. The outer process only holds a pipe; when that closes, for example on Ctrl-C, the inner process exits too.
 
+mod disk;
 mod fault;
 pub(crate) mod load;
 mod net;
 mod nodes;
 pub mod pauses;
+pub mod power_cuts;
 pub(crate) mod replicas;
 pub(crate) mod timing;
 
@@ -82,16 +84,31 @@ pub fn run(options: &Options, arguments: &[String]) -> Result<(), String> {
 
 /// Requires root, the tools for the network, and these further programs, each with its Debian package.
 fn require_tools(further: &[(&str, &str)]) -> Result<(), String> {
-    let is_root = fs::metadata("/proc/self").is_ok_and(|own| own.uid() == 0);
-    if !is_root {
+    if !is_root() {
         return Err("this test creates network namespaces; run it as root".to_owned());
     }
     let network = [("ip", "iproute2"), ("tc", "iproute2"), ("nft", "nftables"), ("unshare", "util-linux")];
-    for (program, package) in network.iter().chain(further) {
+    require_programs(&[&network, further].concat())
+}
+
+fn is_root() -> bool {
+    fs::metadata("/proc/self").is_ok_and(|own| own.uid() == 0)
+}
+
+/// Each program comes with its Debian package.
+fn require_programs(programs: &[(&str, &str)]) -> Result<(), String> {
+    for (program, package) in programs {
         let found = Command::new(program).arg("--version").stdout(Stdio::null()).stderr(Stdio::null()).status();
         found.map_err(|_| format!("{program} is not installed: apt-get install {package}"))?;
     }
     Ok(())
+}
+
+/// Parses an option's comma-separated names. The default is all of them.
+fn select<T: Copy>(flag: &str, names: Option<&str>, all: &[(&str, T)]) -> Result<Vec<T>, String> {
+    let known = Vec::from_iter(all.iter().map(|(name, _)| *name)).join(",");
+    let find = |name| all.iter().find(|it| it.0 == name).map(|it| it.1).ok_or(format!("{flag} takes some of {known}"));
+    names.unwrap_or(&known).split(',').map(find).collect()
 }
 
 /// Runs a command of this binary in private namespaces, and returns whether it succeeded.

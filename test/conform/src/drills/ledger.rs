@@ -30,6 +30,11 @@ pub struct Ledger {
 impl Ledger {
     /// Checks everything that a `read_committed` consumer has read, and the group's committed offset.
     pub fn check(&self, read: &[(usize, Position)], committed: i64) -> Outcome {
+        self.check_records(read)?;
+        self.check_offset(committed)
+    }
+
+    pub fn check_records(&self, read: &[(usize, Position)]) -> Outcome {
         let mut found = BTreeMap::new();
         for (number, position) in read {
             match self.records.get(*number) {
@@ -47,6 +52,10 @@ impl Ledger {
         if let Some((_, first)) = lost.next() {
             return Err(format!("{} acknowledged records are lost, the first at {first:?}", lost.count() + 1).into());
         }
+        Ok(())
+    }
+
+    pub fn check_offset(&self, committed: i64) -> Outcome {
         let expected = self.offset_acknowledged..=self.offset_sent;
         ensure(expected.contains(&committed), format!("the committed offset is {committed}, expected {expected:?}"))
     }

@@ -13,7 +13,7 @@ mod faketime;
 mod groups;
 mod healing;
 mod kraft;
-mod ledger;
+pub(crate) mod ledger;
 mod live;
 mod load;
 pub mod manual;

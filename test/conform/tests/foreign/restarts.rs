@@ -2,7 +2,9 @@
 
 use conform_suite::broker::Broker;
 use conform_suite::case::check_on;
+use conform_suite::chaos::power_cuts::{self, FileSystem};
 use conform_suite::{crash, roundtrip};
+use std::process::Command;
 
 #[test]
 #[ignore = "needs third-party clients"]
@@ -40,6 +42,19 @@ fn data_survives_a_kill_under_group_commit() {
 fn a_few_crashes_lose_nothing() {
     conform_suite::foreign::install().expect("the clients can be installed");
     crash::run(5, 1).expect("nothing is lost");
+}
+
+/// A few power cuts of one node; `cargo xtask power-cuts` runs the long suite.
+#[test]
+#[ignore = "needs root, loop devices and xfsprogs"]
+fn a_few_power_cuts_lose_nothing() {
+    if let Err(reason) = power_cuts::check_machine(FileSystem::Ext4) {
+        return vltava_process::skip(&reason);
+    }
+    let mut suite = Command::new(env!("CARGO_BIN_EXE_vltava-conform"));
+    suite.args(["power-cuts", "--modes", "single", "--rounds", "5", "--seed", "1", "--bin"]);
+    let output = suite.arg(vltava_process::binary()).output().expect("the suite starts");
+    assert!(output.status.success(), "{}", String::from_utf8_lossy(&[output.stdout, output.stderr].concat()));
 }
 
 /// A short round trip; `cargo xtask roundtrip` runs the long one.

@@ -2,18 +2,17 @@
 //!
 //! Each node leads one partition and follows the other two, so one trial measures a sick leader and a sick follower.
 
-mod disk;
 mod table;
 mod trial;
 mod writers;
 
+use super::disk::{self, Disk, FileSystem};
 use super::net::Net;
 use super::nodes::{NamespacedNodes, Product};
-use super::{isolate, now, require_tools, watch_outer};
+use super::{isolate, now, require_tools, select, watch_outer};
 use crate::drills::Outcome;
 use crate::foreign;
 use crate::mixed::{Implementation, Release};
-use disk::Disk;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -21,6 +20,7 @@ use table::Table;
 use trial::{Sickness, Testbed};
 
 const NODES: usize = 3;
+const DISK_BYTES: u64 = 1 << 30;
 const TOPIC: &str = "pauses";
 
 #[derive(Clone, Debug)]
@@ -59,12 +59,6 @@ impl Options {
     }
 }
 
-fn select<T: Copy>(flag: &str, names: Option<&str>, all: &[(&str, T)]) -> Result<Vec<T>, String> {
-    let known = Vec::from_iter(all.iter().map(|(name, _)| *name)).join(",");
-    let find = |name| all.iter().find(|it| it.0 == name).map(|it| it.1).ok_or(format!("{flag} takes some of {known}"));
-    names.unwrap_or(&known).split(',').map(find).collect()
-}
-
 /// The outer process: re-executes this binary in private namespaces.
 pub fn run(options: &Options, arguments: &[String]) -> Result<(), String> {
     require_tools(&[("mkfs.ext4", "e2fsprogs"), ("fsfreeze", "util-linux"), ("fallocate", "util-linux")])?;
@@ -90,7 +84,8 @@ pub fn run_inside(options: &Options) -> Result<(), String> {
 
 fn measure(options: &Options, system: Implementation, net: Net, directory: &Path, table: &mut Table) -> Outcome {
     // Declared first, so that they are unmounted after the nodes have ended.
-    let disks = (1..=NODES).map(|number| Disk::mount(&directory.join(format!("n{number}"))));
+    let disks =
+        (1..=NODES).map(|number| Disk::mount(&directory.join(format!("n{number}")), FileSystem::Ext4, DISK_BYTES));
     let disks = disks.collect::<Outcome<Vec<_>>>()?;
     let cluster = NamespacedNodes::start(net, NODES, &options.product(system)?, directory)?;
     let mut testbed = Testbed::start(system, cluster, &disks)?;

@@ -2,10 +2,10 @@
 
 use super::super::fault::{Fault, How};
 use super::super::nodes::NamespacedNodes;
-use super::disk::Disk;
 use super::table::{Pause, Pauses, Trial};
 use super::writers::{Writer, Writers, partitions};
 use super::{NODES, TOPIC};
+use crate::chaos::disk::Disk;
 use crate::drills::{DEADLINE, Outcome, ensure, snapshot};
 use crate::mixed::Implementation;
 use std::thread;

@@ -1,4 +1,4 @@
-//! A node's own ext4 file system on a loop device, which can be frozen and filled.
+//! A node's own file system on a loop device, which can be frozen, filled and shut down as by a power cut.
 
 use crate::drills::{Outcome, ensure};
 use crate::foreign::run;
@@ -6,17 +6,29 @@ use std::fs::{self, File};
 use std::io::Write;
 use std::os::unix::fs::{MetadataExt, symlink};
 use std::path::{Path, PathBuf};
-use std::process::Command;
+use std::process::{Child, Command, Stdio};
 use std::sync::{Mutex, MutexGuard, PoisonError};
-
-const IMAGE_BYTES: u64 = 1 << 30;
 
 /// The mount points. A process that writes to a frozen file system cannot be killed, so every exit must thaw them.
 static MOUNTED: Mutex<Vec<PathBuf>> = Mutex::new(Vec::new());
 
-/// Thawed and unmounted on drop.
+#[derive(Clone, Copy, Debug)]
+pub enum FileSystem {
+    Ext4,
+    Xfs,
+}
+
+/// Thawed and unmounted on drop. The loop device is detached with its last mount.
 pub struct Disk {
+    image: PathBuf,
     mount: PathBuf,
+    bytes: u64,
+}
+
+/// An `xfs_io` that has the disk open and waits for its command, so that a shutdown is not delayed by a process start.
+pub struct Shutdown<'a> {
+    disk: &'a Disk,
+    xfs_io: Child,
 }
 
 /// Thaws its disk on drop.
@@ -24,18 +36,42 @@ pub struct Frozen<'a>(&'a Disk);
 
 impl Disk {
     /// Creates the file system in a node's directory, and points that directory's `data` into it.
-    pub fn mount(node: &Path) -> Outcome<Disk> {
+    pub fn mount(node: &Path, file_system: FileSystem, bytes: u64) -> Outcome<Disk> {
         let (image, mount) = (node.join("disk.img"), node.join("disk"));
         fs::create_dir_all(&mount)?;
-        File::create(&image)?.set_len(IMAGE_BYTES)?;
-        // No blocks are reserved for root, as whom the nodes run.
-        run(Command::new("mkfs.ext4").args(["-q", "-m", "0"]).arg(&image))?;
+        File::create(&image)?.set_len(bytes)?;
+        match file_system {
+            // No blocks are reserved for root, as whom the nodes run.
+            FileSystem::Ext4 => run(Command::new("mkfs.ext4").args(["-q", "-m", "0"]).arg(&image))?,
+            FileSystem::Xfs => run(Command::new("mkfs.xfs").arg("-q").arg(&image))?,
+        }
         run(Command::new("mount").args(["-o", "loop"]).arg(&image).arg(&mount))?;
         mounted().push(mount.clone());
-        let disk = Disk { mount };
-        fs::create_dir(disk.mount.join("data"))?;
+        let disk = Disk { image, mount, bytes };
+        fs::create_dir(disk.data())?;
+        rustix::fs::syncfs(File::open(&disk.mount)?)?;
         symlink("disk/data", node.join("data"))?;
         Ok(disk)
+    }
+
+    pub fn data(&self) -> PathBuf {
+        self.mount.join("data")
+    }
+
+    pub fn prepare_shutdown(&self) -> Outcome<Shutdown<'_>> {
+        let _excludes_release = mounted();
+        self.check_mounted()?;
+        let mut command = Command::new("xfs_io");
+        // Unlike the mount point, this path exists only on the disk, so it cannot name the enclosing file system.
+        command.arg("-x").arg(self.data()).stdin(Stdio::piped()).stdout(Stdio::null());
+        Ok(Shutdown { disk: self, xfs_io: command.spawn()? })
+    }
+
+    /// Drops the cached contents, and recovers the file system from its device.
+    pub fn remount(&self) -> Outcome {
+        let _excludes_release = mounted();
+        run(Command::new("umount").arg(&self.mount))?;
+        Ok(run(Command::new("mount").args(["-o", "loop"]).arg(&self.image).arg(&self.mount))?)
     }
 
     pub fn freeze(&self) -> Outcome<Frozen<'_>> {
@@ -50,7 +86,7 @@ impl Disk {
         let _excludes_release = mounted();
         self.check_mounted()?;
         // It fails when the disk is full, and keeps what it has allocated.
-        let _ = run(Command::new("fallocate").args(["--length", &IMAGE_BYTES.to_string()]).arg(self.filler()));
+        let _ = run(Command::new("fallocate").args(["--length", &self.bytes.to_string()]).arg(self.filler()));
         let mut filler = File::options().append(true).open(self.filler())?;
         while filler.write_all(&[0; 4096]).is_ok() {}
         Ok(())
@@ -67,6 +103,29 @@ impl Disk {
     /// A fault on a plain directory would hit the file system that contains it.
     fn check_mounted(&self) -> Outcome {
         ensure(is_mount_point(&self.mount), format!("{} is not mounted", self.mount.display()))
+    }
+}
+
+impl Shutdown<'_> {
+    /// Shuts the file system down without flushing its data or its log. ext4 and XFS share this ioctl.
+    pub fn trigger(&mut self) -> Outcome {
+        let _excludes_release = mounted();
+        self.disk.check_mounted()?;
+        Ok(self.xfs_io.stdin.take().ok_or("the disk is already shut down")?.write_all(b"shutdown\n")?)
+    }
+
+    /// Waits for the shutdown, and checks that it took effect.
+    pub fn finish(mut self) -> Outcome {
+        self.xfs_io.wait()?;
+        let is_down = File::create(self.disk.mount.join("probe")).is_err();
+        ensure(is_down, format!("{} is still writable after its shutdown", self.disk.mount.display()))
+    }
+}
+
+impl Drop for Shutdown<'_> {
+    fn drop(&mut self) {
+        // This closes its input, at whose end it exits.
+        let _ = self.xfs_io.wait();
     }
 }
 
