@@ -8,6 +8,7 @@ use std::os::unix::fs::{MetadataExt, symlink};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::thread;
 
 /// The mount points. A process that writes to a frozen file system cannot be killed, so every exit must thaw them.
 static MOUNTED: Mutex<Vec<PathBuf>> = Mutex::new(Vec::new());
@@ -67,9 +68,7 @@ impl Disk {
         Ok(Shutdown { disk: self, xfs_io: command.spawn()? })
     }
 
-    /// Drops the cached contents, and recovers the file system from its device.
-    pub fn remount(&self) -> Outcome {
-        let _excludes_release = mounted();
+    fn remount(&self) -> Outcome {
         run(Command::new("umount").arg(&self.mount))?;
         Ok(run(Command::new("mount").args(["-o", "loop"]).arg(&self.image).arg(&self.mount))?)
     }
@@ -139,6 +138,15 @@ impl Drop for Frozen<'_> {
     fn drop(&mut self) {
         thaw(&self.0.mount);
     }
+}
+
+/// Drops the cached contents of these disks, and recovers their file systems from their devices.
+pub fn remount(disks: &[&Disk]) -> Outcome {
+    let _excludes_release = mounted();
+    thread::scope(|scope| {
+        let threads = Vec::from_iter(disks.iter().map(|disk| scope.spawn(|| disk.remount())));
+        threads.into_iter().try_for_each(|thread| thread.join().expect("a remount does not panic"))
+    })
 }
 
 /// For an interrupted run: thaws and unmounts all disks, and blocks all further faults on them.

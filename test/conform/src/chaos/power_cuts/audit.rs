@@ -55,7 +55,7 @@ impl Audit {
         let start = Instant::now();
         while let Err(error) = self.check_in_sync().await {
             ensure(start.elapsed() < IN_SYNC_MAX, format!("the cluster did not recover: {error}"))?;
-            tokio::time::sleep((start.elapsed() / 16).max(Duration::from_millis(10))).await;
+            tokio::time::sleep((start.elapsed() / 16).max(Duration::from_millis(40))).await;
         }
         Ok(())
     }
@@ -170,6 +170,6 @@ async fn committed_offset(client: &Client, group: &str) -> Outcome<Option<i64>> 
 
 fn summary(rounds: &[SharedRound]) -> String {
     let records: usize = rounds.iter().map(|round| round.lock().ledger.acknowledged().count()).sum();
-    let transactions: usize = rounds.iter().map(|round| round.lock().transfers.len()).sum();
+    let transactions: usize = rounds.iter().map(|round| round.lock().committed_transfers()).sum();
     format!("{records} records and {transactions} transactions")
 }

@@ -45,7 +45,7 @@ pub async fn connect(bootstrap: &str) -> Outcome<Client> {
 }
 
 pub struct Load {
-    /// Not a task: it writes to a new topic on request.
+    /// Writes to a new topic on request.
     creator: Worker,
     is_cut: watch::Sender<bool>,
     /// Closed once each worker has had an acknowledgement, or has failed.

@@ -2,7 +2,7 @@
 
 use super::Options;
 use super::load::{PARTITIONS, TOPICS};
-use crate::chaos::disk::{Disk, Shutdown};
+use crate::chaos::disk::{self, Disk, Shutdown};
 use crate::chaos::replicas;
 use crate::drills::Outcome;
 use crate::mixed::check_log;
@@ -87,7 +87,7 @@ impl Machines {
         shutdowns.iter_mut().try_for_each(Shutdown::trigger)?;
         shutdowns.into_iter().try_for_each(Shutdown::finish)?;
         nodes.iter().for_each(|number| self.processes.kill(*number));
-        disks.into_iter().try_for_each(Disk::remount)
+        disk::remount(&disks)
     }
 
     /// Starts nodes after a cut. Does not wait for their recovery.

@@ -51,6 +51,10 @@ impl Round {
         Ok(())
     }
 
+    pub fn committed_transfers(&self) -> usize {
+        self.transfers.iter().filter(|it| matches!(self.ledger.records[it.debit], Status::Acknowledged(_))).count()
+    }
+
     /// Checks that a payer's group has the offset of its last visible transfer.
     pub fn check_payer(&self, payer: &str, committed: Option<i64>) -> Outcome {
         let expected = self.offsets.get(payer).copied();
