@@ -7,7 +7,7 @@ use crate::interface::job::{Job, JobDone, Recover};
 use crate::interface::repair::{RepairDone, RepairJob};
 use crate::replicas::read_ranges;
 use log::journal::Commit;
-use log::{Disk, DiskFile, FileRange, Log, Report};
+use log::{Disk, FileRange, Log, Report};
 
 impl Job {
     /// Does the work, which may block on the disk or the network.
@@ -19,7 +19,7 @@ impl Job {
         done
     }
 
-    /// Runs jobs of [`JobClass::Commit`](crate::JobClass::Commit) and of one log directory in a single write.
+    /// Runs jobs of `JobClass::Commit` and of one log directory in a single write.
     pub fn run_together(jobs: impl Iterator<Item = Job>) -> impl Iterator<Item = JobDone> {
         let commit = |job| if let Job::Commit(commit) = job { commit } else { unreachable!("{job:?} is no commit") };
         Commit::run_together(&Vec::from_iter(jobs.map(commit))).into_iter().map(JobDone::Committed)
@@ -32,10 +32,7 @@ impl Job {
             Job::Commit(job) => JobDone::Committed(job.run()),
             Job::Retire(job) => JobDone::Retired(job.run()),
             Job::Compact(step) => JobDone::Compacted(step.compaction.step(step.bytes_max)),
-            Job::Warm(ranges) => {
-                let warm = |range: &FileRange| range.file.warm(range.position, u64::from(range.length));
-                JobDone::Warmed(ranges.iter().try_for_each(warm))
-            }
+            Job::Warm(ranges) => JobDone::Warmed(ranges.into_iter().map(FileRange::load).collect()),
             Job::Read(ranges) => JobDone::Read(read_ranges(&ranges)),
             Job::RemoveFolder { disk, path } => JobDone::Removed(disk.remove_folder(&path)),
             Job::Swap(swap) => JobDone::Swapped(swap.run()),

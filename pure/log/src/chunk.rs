@@ -2,11 +2,14 @@
 
 use crate::disk::dyn_disk::DynFile;
 use crate::disk::{DiskFile, DiskResult};
-use crate::error::Error;
-use crate::range::{Dated, FileRange, Range};
+use crate::epochs::KnownEpochs;
+use crate::error::{Error, FilePath};
+use crate::range::{Dated, Expected, FileRange, Range};
 use crate::segment::batches::read_batch;
-use crate::segment::scan::{Found, Scan};
+use crate::segment::scan::{Found, Scan, Stop};
 use crate::segment::txn_index::AbortedRange;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use types::{Offset, ProducerId, Timestamp};
 
 /// The distance between the entries of a chunk's index.
@@ -23,6 +26,8 @@ pub struct Chunk {
     /// The base offset and position of the first batch and of some others.
     index: Vec<(Offset, u32)>,
     aborted: Vec<AbortedRange>,
+    /// A part of the file was found missing from the page cache, so any part may have come from the disk since.
+    is_evicted: AtomicBool,
 }
 
 /// Writes a chunk to an empty file as its bytes arrive, so that a download needs no buffer of its size.
@@ -59,7 +64,8 @@ impl ChunkWriter {
 
     /// The caller has verified the checksum of all bytes.
     pub fn finish(self, offsets: std::ops::Range<Offset>, aborted: Vec<AbortedRange>) -> Chunk {
-        Chunk { file: self.file, bytes: self.bytes, offsets, index: self.index, aborted }
+        let ChunkWriter { file, bytes, index, .. } = self;
+        Chunk { file, bytes, offsets, index, aborted, is_evicted: AtomicBool::new(false) }
     }
 }
 
@@ -91,7 +97,7 @@ impl Chunk {
         let ready_length = available.min(range.max_bytes).max(first_length);
         let end = self.first_beyond(first.position + ready_length)?.map_or(self.bytes, |found| found.position);
         let (position, length) = (u64::from(first.position), end - first.position);
-        let cached = self.file.is_cached(position, u64::from(length));
+        let cached = self.is_cached(position, length);
         Ok(Some(FileRange {
             file: self.file.clone(),
             position,
@@ -100,7 +106,29 @@ impl Chunk {
             ready_length,
             is_sealed: true,
             cached,
+            unverified: self.is_evicted.load(Relaxed).then(|| Arc::new(self.expected(range.from, first.position))),
         }))
+    }
+
+    fn expected(&self, from: Offset, position: u32) -> Expected {
+        let indexed = self.index.iter().rfind(|(_, indexed)| *indexed <= position);
+        let offsets = indexed.map_or(Offset::ZERO, |(base, _)| *base)..self.offsets.end;
+        Expected { from, offsets, end: self.bytes, epochs: KnownEpochs::default() }
+    }
+
+    fn is_cached(&self, position: u64, length: u32) -> bool {
+        let is_cached = self.file.is_cached(position, length.into());
+        self.is_evicted.fetch_or(!is_cached, Relaxed);
+        is_cached
+    }
+
+    pub(crate) fn holds(&self, piece: &FileRange) -> bool {
+        self.file.is_same(&piece.file)
+    }
+
+    /// For messages. The file has no name.
+    pub(crate) fn path(&self) -> FilePath {
+        format!("the cached chunk of offset {}", self.offsets.start).into()
     }
 
     pub(crate) fn aborted_in(&self, from: Offset, piece: &FileRange) -> Result<Vec<(ProducerId, Offset)>, Error> {
@@ -118,6 +146,8 @@ impl Chunk {
         while let Some(found) = self.scan(position, |found| found.header.max_timestamp >= timestamp)? {
             let unreadable = |why| Error::Unreadable { offset: found.header.base_offset, why };
             let batch = read_batch(&self.file, found.position, &found.header)?;
+            record::check_crc(&batch)
+                .map_err(|why| Stop::Bad { position: found.position, why }.into_error(|| self.path()))?;
             if let Some((offset, timestamp)) = record::first_at(&batch, timestamp, from).map_err(unreadable)? {
                 return Ok(Some(Dated { offset, timestamp, leader_epoch: found.header.leader_epoch }));
             }
@@ -147,9 +177,10 @@ impl Chunk {
     }
 
     fn scan(&self, from: u32, is_wanted: impl Fn(&Found) -> bool) -> Result<Option<Found>, Error> {
+        // The scan would hide an eviction.
+        self.is_cached(from.into(), 1);
         let mut scan = Scan::new(&self.file, from, self.bytes);
-        let name = || format!("the cached chunk of offset {}", self.offsets.start).into();
-        while let Some(found) = scan.next().map_err(|stop| stop.into_error(name))? {
+        while let Some(found) = scan.next().map_err(|stop| stop.into_error(|| self.path()))? {
             if is_wanted(&found) {
                 return Ok(Some(found));
             }

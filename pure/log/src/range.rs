@@ -1,6 +1,8 @@
 //! The parameters and the results of a read, for local segments and remote chunks alike.
 
 use crate::disk::dyn_disk::DynFile;
+use crate::epochs::KnownEpochs;
+use std::sync::Arc;
 use types::{LeaderEpoch, Offset, Timestamp};
 
 /// The parameters of a read.
@@ -29,6 +31,28 @@ pub struct FileRange {
     pub is_sealed: bool,
     /// The range can probably be sent without blocking on the disk.
     pub cached: bool,
+    /// Set if the bytes may have come from the disk. They must pass [`FileRange::load`] or the reader's own verification.
+    pub unverified: Option<Arc<Expected>>,
+}
+
+impl FileRange {
+    /// Whether it can be sent without [`FileRange::load`].
+    #[must_use]
+    pub fn is_ready(&self) -> bool {
+        self.cached && self.unverified.is_none()
+    }
+}
+
+/// What the log knew of a range's batches when it was read.
+#[derive(Debug)]
+pub struct Expected {
+    /// The offset that was read.
+    pub(crate) from: Offset,
+    /// No batch lies outside these.
+    pub(crate) offsets: std::ops::Range<Offset>,
+    /// The position at which the file's run of batches ends.
+    pub(crate) end: u32,
+    pub(crate) epochs: KnownEpochs,
 }
 
 /// A record that was found by its timestamp.

@@ -2,7 +2,7 @@
 
 use crate::role::Role;
 use crate::{Failure, Replica, ReplicaView};
-use log::{Arrival, FileRange, Range};
+use log::{Arrival, FileRange, Loaded, Range};
 use record::Header;
 use std::ops::ControlFlow;
 use types::{BrokerEpoch, ErrorCode, LeaderEpoch, NodeId, Now, Offset, ProducerId};
@@ -223,6 +223,14 @@ impl Replica {
         self.check_base_offset(from, piece)?;
         let visited = self.online()?.visit_headers(from, piece, visit);
         visited.map_err(|error| self.failure(error))
+    }
+
+    /// What may be sent of a loaded range. Damage takes the replica offline, even if intact batches before it are returned.
+    pub fn accept_loaded(&mut self, loaded: Loaded) -> Result<FileRange, Failure> {
+        let checked = self.online()?.check_loaded(&loaded);
+        let piece = loaded.into_piece(checked.as_ref().copied());
+        let failure = checked.err().map(|error| self.failure(error));
+        piece.ok_or_else(|| failure.unwrap_or_else(|| Failure::new(ErrorCode::KAFKA_STORAGE_ERROR, String::new())))
     }
 
     /// See [`log::Log::check_base_offset`].

@@ -12,7 +12,7 @@ pub(crate) enum Wait {
     /// A produce request that waits for its records to be committed.
     Produce { partition: TopicPartition, appended: replica::Appended, deadline: Instant },
     /// A fetch that waits until its data is in the page cache.
-    Warm { partition: TopicPartition, pieces: Vec<log::FileRange> },
+    Warm { partition: TopicPartition },
     /// A fetch beyond the leader's log end offset, which waits for the controller to confirm the leadership.
     Leadership { partition: TopicPartition, read: replica::Read, until: Instant, again_at: Instant },
     /// A fetch or a lookup by time that waits for a download.

@@ -31,7 +31,7 @@ pub enum Job {
     Retire(Retire),
     /// Continues a throttled compaction.
     Compact(CompactionStep),
-    /// Loads ranges into the page cache.
+    /// Loads ranges into the page cache, and verifies those that may have come from the disk.
     Warm(Vec<FileRange>),
     /// Reads ranges into memory, for a loading coordinator.
     Read(Vec<FileRange>),
@@ -151,7 +151,7 @@ pub enum JobDone {
     Retired(Result<(), DiskError>),
     /// With the bytes that the step has read and written.
     Compacted((CleanProgress, u64)),
-    Warmed(Result<(), DiskError>),
+    Warmed(Vec<log::Loaded>),
     Read(Result<Bytes, DiskError>),
     Removed(Result<(), DiskError>),
     Swapped(Result<Synced, DiskError>),
@@ -280,13 +280,17 @@ impl Job {
         match self {
             Job::Recover(_) | Job::Log(log::Job::Verify(_)) => Some((Pool::Storage, SCAN_BYTES)),
             Job::Read(ranges) => Some((Pool::Storage, ranges.iter().map(|range| range.length as usize).sum())),
+            // It holds one batch at a time, and a damaged length can make the first as long as its segment.
+            Job::Warm(ranges) => {
+                let largest = ranges.iter().map(|range| range.first_length as usize).max();
+                largest.filter(|bytes| *bytes > SCAN_BYTES).map(|bytes| (Pool::Storage, bytes))
+            }
             Job::Repair(job) => Some(job.memory()),
             Job::Remote(job) => Some((Pool::Bucket, job.memory_bytes())),
             Job::Log(log::Job::Sync(_) | log::Job::Remove(_) | log::Job::Clean(_))
             | Job::Commit(_)
             | Job::Retire(_)
             | Job::Compact(_)
-            | Job::Warm(_)
             | Job::RemoveFolder { .. }
             | Job::Swap(_)
             | Job::Checkpoint(_)

@@ -291,7 +291,7 @@ pub enum PartitionOp {
         by: Instant,
     },
     Mirror(Box<MirrorAppend>),
-    /// Finds the records. Those that are not in the page cache need `Warm` before they are sent.
+    /// Finds the records. Those that are not recent writes in the page cache need `Warm` before they are sent.
     Fetch(Read),
     /// Loads ranges that a fetch has found into the page cache.
     Warm(Vec<log::FileRange>),
@@ -401,6 +401,8 @@ pub enum Outcome {
         log_start_offset: Option<Offset>,
     },
     Fetched(Slice),
+    /// What may be sent of the ranges of `PartitionOp::Warm`.
+    Warmed(Vec<log::FileRange>),
     Changed,
     Listed(ListedOffset),
     /// Omits the partitions that failed.
@@ -480,6 +482,7 @@ impl Outcome {
             },
             Outcome::Produced(_)
             | Outcome::Fetched(_)
+            | Outcome::Warmed(_)
             | Outcome::Changed
             | Outcome::Listed(_)
             | Outcome::LogStarts(_)

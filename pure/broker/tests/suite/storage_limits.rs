@@ -91,8 +91,8 @@ fn a_partition_that_cannot_be_loaded_leaves_its_space_to_the_next() {
     let parts = fetch_cold(&mut brokers, 5);
     assert_eq!(parts[0], (ErrorCode::KAFKA_STORAGE_ERROR, 0));
     assert_eq!(Vec::from_iter(parts.iter().map(|(_, bytes)| bytes / RECORD_BYTES)), [0, 1, 1, 1, 0]);
-    // The two that had been loaded before the failure was known are loaded again.
-    assert_eq!(disk.warmed_bytes(), 5 * parts[1].1 as u64);
+    // The two that had been loaded before the failure was known are not loaded again.
+    assert_eq!(disk.warmed_bytes(), 3 * parts[1].1 as u64);
 }
 
 fn delete(brokers: &mut Brokers, partitions: i32, offset: i64) {

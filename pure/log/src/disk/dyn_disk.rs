@@ -39,6 +39,11 @@ impl DynFile {
         (&file as &dyn Any).downcast_ref().cloned().unwrap_or_else(|| DynFile(Arc::new(Erased(file))))
     }
 
+    /// Whether one is a clone of the other.
+    pub(crate) fn is_same(&self, other: &DynFile) -> bool {
+        Arc::ptr_eq(&self.0, &other.0)
+    }
+
     /// The file that was given to `new` or opened by a [`DynDisk`], if it is an `F`.
     #[must_use]
     pub fn downcast_ref<F: DiskFile>(&self) -> Option<&F> {

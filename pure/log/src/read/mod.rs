@@ -1,5 +1,6 @@
 //! Resolves an offset range to a file range, and verifies it for the readers that act on its headers.
 
+pub(crate) mod load;
 mod timestamps;
 pub(crate) mod unread;
 
@@ -13,9 +14,10 @@ use crate::segment::scan::{Found, Stop};
 use crate::segment::{PartitionDir, first_batch, log_path, order};
 use record::{Header, Invalid};
 use std::ops::ControlFlow;
+use std::sync::Arc;
 use types::{Instant, Offset};
 
-/// This many of the active segment's newest bytes are assumed to be in the page cache, without checking.
+/// This many of a segment's last bytes are assumed to be in the page cache, without checking, if they have just been written.
 const SURELY_CACHED_BYTES: u32 = 4 << 20;
 
 impl Log {
@@ -50,9 +52,15 @@ impl Log {
             self.whole_batches(at, position, range.max_bytes)?.max(first)
         };
         let file = self.file(at)?;
-        let recent = at + 1 == self.segments.len() && self.segments[at].bytes - position <= SURELY_CACHED_BYTES;
-        types::mark!("recent-records-in-doubt", recent && file.is_in_doubt());
-        let cached = recent && !file.is_in_doubt() || file.is_cached(u64::from(position), u64::from(length));
+        let (now, segment) = (self.used_at(), &mut self.segments[at]);
+        let is_tail = segment.bytes - position <= SURELY_CACHED_BYTES;
+        types::mark!("recent-records-in-doubt", is_tail && file.is_in_doubt());
+        let is_new = is_tail && segment.recent.is_new(now, position) && !file.is_in_doubt();
+        let cached = is_new || file.is_cached(u64::from(position), u64::from(length));
+        if !cached {
+            segment.recent.note_eviction(&file, segment.bytes);
+        }
+        let is_recent = cached && segment.recent.covers(now, position);
         Ok(Some(FileRange {
             file,
             position: u64::from(position),
@@ -61,6 +69,7 @@ impl Log {
             ready_length: available.min(range.max_bytes).max(first),
             is_sealed: at + 1 < self.segments.len() && limit == intact_end,
             cached,
+            unverified: (!is_recent).then(|| Arc::new(self.expected(range.from, at, position))),
         }))
     }
 

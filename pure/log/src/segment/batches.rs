@@ -41,15 +41,20 @@ impl<'a> BatchReader<'a> {
         self.at
     }
 
-    /// The next batch, with its header.
-    pub(crate) fn next(&mut self) -> Result<Option<(Header, &[u8])>, Stop> {
+    /// The header of the next batch, which is not verified.
+    pub(crate) fn peek(&mut self) -> Result<Option<Header>, Stop> {
         if self.at >= self.end {
             return Ok(None);
         }
-        let position = self.at;
         self.hold(record::HEADER_BYTES)?;
+        Header::parse(self.held()).map(Some).map_err(|why| Stop::Bad { position: self.at, why })
+    }
+
+    /// The next batch, with its header.
+    pub(crate) fn next(&mut self) -> Result<Option<(Header, &[u8])>, Stop> {
+        let Some(header) = self.peek()? else { return Ok(None) };
+        let position = self.at;
         let bad = |why| Stop::Bad { position, why };
-        let header = Header::parse(self.held()).map_err(bad)?;
         let bytes = header.size_bytes();
         let left = (self.end - position) as usize;
         if bytes > left {
@@ -72,10 +77,14 @@ impl<'a> BatchReader<'a> {
         if self.buffer.len() >= (self.at - self.from) as usize + bytes {
             return Ok(());
         }
+        let (start, kept) = ((self.at - self.from) as usize, self.held().len());
+        self.buffer.copy_within(start.., 0);
         self.from = self.at;
         self.buffer.resize(bytes.max(self.buffer_bytes).min((self.end - self.at) as usize), 0);
-        let read = self.file.read_at(u64::from(self.at), &mut self.buffer).map_err(Stop::Disk)?;
+        let added = self.file.read_at(u64::from(self.at) + kept as u64, &mut self.buffer[kept..]);
+        let read = kept + added.as_ref().map_or(0, |added| *added);
         self.buffer.truncate(read);
+        added.map_err(Stop::Disk)?;
         match read >= bytes.min((self.end - self.at) as usize) {
             true => Ok(()),
             false => Err(Stop::Bad { position: self.at, why: Invalid::Truncated { needed: bytes, found: read } }),

@@ -10,6 +10,7 @@ pub(crate) mod leftovers;
 pub(crate) mod legacy;
 pub(crate) mod list;
 pub(crate) mod order;
+pub(crate) mod recent;
 pub(crate) mod rewritten;
 pub(crate) mod scan;
 pub(crate) mod tail;
@@ -24,6 +25,7 @@ use damage::Damage;
 use fingerprints::Head;
 use index::{Entry, Index, OffsetEntry, TimeEntry};
 use list::Digest;
+use recent::RecentWrites;
 use record::Header;
 use scan::{Found, Scan, Stop};
 use types::{Instant, Offset, Timestamp};
@@ -65,6 +67,7 @@ pub(crate) struct Segment {
     pub sealed_synced: bool,
     /// Batches were removed from its end since it was opened.
     pub is_truncated: bool,
+    pub recent: RecentWrites,
 }
 
 /// A partition directory and its disk.
@@ -119,6 +122,7 @@ impl Segment {
             names_synced: false,
             sealed_synced: false,
             is_truncated: false,
+            recent: RecentWrites::default(),
         }
     }
 
@@ -236,7 +240,9 @@ impl Segment {
         let entry = self.floor_offset(dir, below)?;
         self.open(dir, Open::Read)?;
         let file = self.file.as_ref().expect("it was just opened");
-        let mut scan = self.scan(file, entry.map_or(0, |entry| entry.position));
+        let position = entry.map_or(0, |entry| entry.position);
+        self.recent.probe(file, position, self.bytes);
+        let mut scan = self.scan(file, position);
         let mut next = first_batch(dir, base, &mut scan, entry)?;
         let mut after = entry.is_none().then_some(base);
         while let Some(found) = next.filter(|found| found.header.last_offset() < offset) {

@@ -155,7 +155,9 @@ impl Log {
         let dir = Self::partition_dir(&self.disk, &self.identity);
         let active = self.segments.last_mut().expect("a log always has an active segment");
         let position = active.bytes;
-        let file = active.open(dir, Open::Create)?;
+        active.open(dir, Open::Create)?;
+        let file = active.file.as_ref().expect("it was just opened");
+        active.recent.note(now.at, file, position);
         if position == 0
             && let Some(length) = preallocate
         {

@@ -1,4 +1,4 @@
-//! Builds a Fetch response, which refers to ranges of segment files. Only the ranges that fit are loaded from the disk.
+//! Builds a Fetch response, which refers to ranges of segment files. Only the ranges that fit are loaded and verified.
 //!
 //! The first batch of a response is sent regardless of the limits. Other partitions get at least one whole batch or
 //! nothing, because clients treat a lone partial batch as too large, or skip it.
@@ -43,7 +43,7 @@ fn respond_throttled(shard: &mut Shard, fetching: Box<PendingFetch>) -> Step {
     fetching.finish(shard).reply(&FetchResponse { throttle_time_ms, session_id, ..Default::default() })
 }
 
-/// Responds once the records that fit are in the page cache.
+/// Responds once the records that fit are in the page cache, and verified if they may have come from the disk.
 pub(super) fn warm_and_respond(shard: &mut Shard, fetching: Box<PendingFetch>, mut outcomes: Vec<Outcome>) -> Step {
     let (indexes, shard_ops) = cold_parts(shard, &fetching, &outcomes);
     if shard_ops.is_empty() {
@@ -53,16 +53,31 @@ pub(super) fn warm_and_respond(shard: &mut Shard, fetching: Box<PendingFetch>, m
         return respond_throttled(shard, fetching);
     }
     Step::all(shard_ops, move |shard, warmed| {
-        let failed = indexes.into_iter().zip(warmed).filter(|(_, outcome)| !matches!(outcome, Outcome::Changed));
-        let failures = failed.map(|(at, failure)| outcomes[at] = failure).count();
-        // A partition that has failed leaves its space to others.
-        if failures > 0 { warm_and_respond(shard, fetching, outcomes) } else { respond(shard, fetching, outcomes) }
+        let counts = fetching.reader.follower.is_some() && shard.replicas.throttles.leader.is_on();
+        let mut unsent = Vec::new();
+        for (at, warmed) in indexes.into_iter().zip(warmed) {
+            match (&mut outcomes[at], warmed) {
+                (Outcome::Fetched(slice), Outcome::Warmed(pieces)) => {
+                    let whole = slice.length();
+                    slice.pieces = pieces;
+                    if counts && whole > slice.length() {
+                        let partition = shard.resolve_key(&fetching.parts[at].key).ok();
+                        unsent.extend(partition.map(|partition| (partition, whole - slice.length())));
+                    }
+                }
+                (outcome, failure) => *outcome = failure,
+            }
+        }
+        shard.count_as_unsent(unsent);
+        // A partition that has failed, or has lost a partial batch, leaves its space to others. None is loaded twice.
+        warm_and_respond(shard, fetching, outcomes)
     })
 }
 
-/// The partitions of which `respond` would send records that are not in the page cache, and the operations that load those.
+/// The partitions of which `respond` would send records that are not ready, and the operations that load those.
 fn cold_parts(shard: &Shard, fetching: &PendingFetch, outcomes: &[Outcome]) -> (Vec<usize>, Vec<ShardOp>) {
-    if !outcomes.iter().any(|outcome| matches!(outcome, Outcome::Fetched(slice) if !slice.is_cached())) {
+    let are_ready = |pieces: &[FileRange]| pieces.iter().all(FileRange::is_ready);
+    if !outcomes.iter().any(|outcome| matches!(outcome, Outcome::Fetched(slice) if !are_ready(&slice.pieces))) {
         return Default::default();
     }
     let mut budget = ByteBudget::of(fetching);
@@ -71,8 +86,7 @@ fn cold_parts(shard: &Shard, fetching: &PendingFetch, outcomes: &[Outcome]) -> (
         let near = preferred_replica(shard, fetching, wanted, slice);
         let mut pieces = if near.is_some() { Vec::new() } else { slice.pieces.clone() };
         budget.take(&mut pieces, wanted.max_bytes);
-        pieces.retain(|piece| !piece.cached);
-        (!pieces.is_empty()).then(|| (at, ShardOp::of_partition(shard.resolve_key(key), PartitionOp::Warm(pieces))))
+        (!are_ready(&pieces)).then(|| (at, ShardOp::of_partition(shard.resolve_key(key), PartitionOp::Warm(pieces))))
     };
     fetching.parts.iter().zip(outcomes).enumerate().filter_map(cold).unzip()
 }

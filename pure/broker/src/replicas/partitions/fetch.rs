@@ -1,4 +1,5 @@
-//! Reads a partition for a consumer or follower. A job loads the part of the result that is sent and is not in the page cache.
+//! Reads a partition for a consumer or follower. A job loads and verifies the part of the result that is sent, unless it is a
+//! recent write in the page cache.
 
 use crate::context::delayed::{Wait, Waiting};
 use crate::context::{Context, Deadline};
@@ -9,9 +10,8 @@ use crate::replicas::Replicas;
 use crate::replicas::partitions::failed;
 use crate::replicas::subscriptions::Visible;
 use bytes::Bytes;
-use log::DiskError;
-use log::DiskFile;
-use replica::Read;
+use log::{DiskFile, FileRange, Loaded};
+use replica::{Failure, Read};
 use std::task::Poll::{self, Pending, Ready};
 use types::{ErrorCode, Instant, TopicPartition};
 
@@ -124,48 +124,64 @@ impl Replicas {
         Pending
     }
 
-    pub(crate) fn warmed(&mut self, context: &mut Context, waiter: u64, result: Result<(), DiskError>) {
-        let Some(Waiting { to, wait: Wait::Warm { partition, pieces } }) = context.waits.take(waiter) else {
+    pub(crate) fn warmed(&mut self, context: &mut Context, waiter: u64, loaded: Vec<Loaded>) {
+        let Some(Waiting { to, wait: Wait::Warm { partition } }) = context.waits.take(waiter) else {
             return;
         };
-        let outcome = match result {
-            // Sending it would close the connection, which other partitions share. A scrub tells damage from a truncation.
-            Ok(()) if pieces.iter().any(is_cut_off) => {
-                self.repairs.request_scrub(context, partition, ScrubRequest::for_reader(types::Offset::ZERO));
-                Outcome::refused(ErrorCode::KAFKA_STORAGE_ERROR, "a segment is shorter than expected")
-            }
-            Ok(()) => Outcome::Changed,
-            Err(error) => {
-                let message = error.message.clone();
-                if let Some(replica) = self.table.replica(partition) {
-                    replica.fail(&error.into());
-                    self.touch(partition);
-                    self.note_offline(context, partition);
-                }
-                Outcome::refused(ErrorCode::KAFKA_STORAGE_ERROR, message)
-            }
-        };
+        let pieces = loaded.into_iter().map(|loaded| self.accept_loaded(context, partition, loaded));
+        let outcome = pieces.collect::<Result<_, _>>().map_or_else(failed, Outcome::Warmed);
         context.done.push((to, outcome));
+    }
+
+    fn accept_loaded(
+        &mut self,
+        context: &mut Context,
+        partition: TopicPartition,
+        loaded: Loaded,
+    ) -> Result<FileRange, Failure> {
+        let retry = |message: &str| Failure { code: ErrorCode::KAFKA_STORAGE_ERROR, message: message.to_owned() };
+        let offset = loaded.offset();
+        let accepted = if loaded.is_final() {
+            // Sending it would close the connection, which other partitions share.
+            let piece = loaded.into_piece(Ok(())).filter(|piece| offset.is_some() || !is_cut_off(piece));
+            piece.ok_or_else(|| retry("a segment is shorter than expected"))
+        } else {
+            // The files of a log that is being swapped cannot be opened.
+            let is_held = self.table.is_held(partition);
+            let replica = self.table.replica(partition).filter(|_| !is_held);
+            let accepted = replica.ok_or_else(|| retry("the log was closed during the read"))?.accept_loaded(loaded);
+            if self.table.log(partition).is_none() {
+                self.touch(partition);
+                self.note_offline(context, partition);
+                return accepted;
+            }
+            accepted
+        };
+        // A scrub tells damage from a truncation.
+        if accepted.is_err() {
+            self.repairs.request_scrub(context, partition, ScrubRequest::for_reader(offset.unwrap_or_default()));
+        }
+        accepted
     }
 }
 
 pub(super) fn warm(
     context: &mut Context,
     partition: TopicPartition,
-    pieces: Vec<log::FileRange>,
+    pieces: Vec<FileRange>,
     to: ReplyTo,
 ) -> Poll<Outcome> {
-    let waiter = context.begin_wait(to, Wait::Warm { partition, pieces: pieces.clone() });
+    let waiter = context.begin_wait(to, Wait::Warm { partition });
     context.start_job(JobFor::Warm { waiter }, Job::Warm(pieces));
     Pending
 }
 
-fn is_cut_off(piece: &log::FileRange) -> bool {
+fn is_cut_off(piece: &FileRange) -> bool {
     log::DiskFile::length(&piece.file).is_ok_and(|length| length < piece.position + u64::from(piece.length))
 }
 
 /// Copies ranges of segment files into memory. It blocks unless they are in the page cache.
-pub(crate) fn read_ranges(ranges: &[log::FileRange]) -> Result<Bytes, log::DiskError> {
+pub(crate) fn read_ranges(ranges: &[FileRange]) -> Result<Bytes, log::DiskError> {
     let mut bytes = Vec::new();
     for range in ranges {
         let start = bytes.len();

@@ -12,6 +12,7 @@ mod metadata_log;
 mod older_copies;
 mod only_replica;
 mod only_voter;
+mod reads;
 mod scrubbing;
 mod stale_replicas;
 mod start_offsets;

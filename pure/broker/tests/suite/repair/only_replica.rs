@@ -1,6 +1,7 @@
 //! Damage without another copy costs only the damaged records.
 
 use super::cluster::VALUE_BYTES;
+use super::reads::FIELDS;
 use crate::brokers::Brokers;
 use crate::directories::{create, delete_records, fetch_from, partitions, produce};
 use crate::missing_replicas::elect_unclean;
@@ -70,6 +71,26 @@ fn it_serves_the_other_records_until_its_damaged_batches_are_given_up() {
         check(&mut brokers, "._......................_.");
         assert_eq!(brokers.health_issues(1), []);
         brokers.restart(1, &[0]);
+    }
+}
+
+#[test]
+fn a_read_finds_the_damage_without_a_scrub() {
+    for (within, is_stopped) in FIELDS.into_iter().flat_map(|within| [(within, false), (within, true)]) {
+        let mut brokers = start(&[]);
+        let disk = brokers.disks[0][0].clone();
+        if is_stopped {
+            brokers.stop(1);
+        }
+        disk.rot(FIRST, disk.read_small(FIRST, usize::MAX).unwrap().len() as u64 / 10 * 4 + within, 4);
+        if is_stopped {
+            brokers.restart(1, &[0]);
+            brokers.sleep_ms(10_000);
+        } else {
+            disk.evict();
+        }
+        assert_eq!(fetch_from(&mut brokers, 1, "t", 0, 0).map(|values| values.len()), Ok(4), "byte {within}");
+        check(&mut brokers, "....x....................");
     }
 }
 

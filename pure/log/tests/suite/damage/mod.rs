@@ -7,6 +7,7 @@
 mod giving_up;
 mod headers;
 mod producer_snapshots;
+mod reads;
 mod segment_list;
 
 use expect_test::expect;

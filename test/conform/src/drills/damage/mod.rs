@@ -27,6 +27,7 @@ pub const DRILLS: &[Drill] = &[
         is_quick: true,
         run: |it| on_three(it, repairs::bit_rot),
     },
+    Drill { name: "damage-reads", covers: &[], is_quick: false, run: |it| on_three(it, repairs::reads) },
     Drill {
         name: "damage-all-copies",
         covers: &[RECOVER],

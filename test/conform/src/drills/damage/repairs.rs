@@ -1,7 +1,7 @@
 //! Lost segments and flipped bits, which the replicas repair from each other.
 
 use super::batches::{Batch, Field};
-use super::{check_healed, check_numbers, create, leader, ponds, wait_reported};
+use super::{check_healed, check_numbers, create, elect_preferred, leader, ponds, wait_reported};
 use crate::drills::cluster::Deployment;
 use crate::drills::{Outcome, disks, ensure};
 
@@ -47,6 +47,31 @@ pub fn bit_rot(cluster: &mut Deployment) -> Outcome {
         cluster.run("rm -r data/1/ponds-0")?;
         cluster.start(1)?;
         check_healed(cluster, "ponds")?;
+    }
+    Ok(())
+}
+
+/// Nobody scrubs, and a consumer that checks no CRC reads from a damaged leader.
+pub fn reads(cluster: &mut Deployment) -> Outcome {
+    let flip = |cluster: &Deployment, topic, field| Batch::containing(cluster, 3, topic, 400)?.flip_bit(field);
+    let consume = |cluster: &mut Deployment, topic| {
+        let consume = format!("vltava consume {topic} --from-beginning --exit-at-end -X check.crcs=false");
+        cluster.run(&format!("cmp <(seq -f %01000g {RECORDS}) <({consume})"))?;
+        check_healed(cluster, topic)
+    };
+    create(cluster, "ponds", RECORDS, "")?;
+    flip(cluster, "ponds", Field::Records)?;
+    // This drops the files from the page cache.
+    cluster.run("for it in data/3/ponds-0/*.log; do sync $it && dd if=$it iflag=nocache count=0 || exit; done")?;
+    consume(cluster, "ponds")?;
+
+    // The page cache keeps the damaged bytes across the restart.
+    for field in [Field::Records, Field::BaseOffset, Field::Length, Field::LeaderEpoch] {
+        cluster.stop(&[3])?;
+        flip(cluster, "ponds", field)?;
+        cluster.start(3)?;
+        elect_preferred(cluster, "ponds")?;
+        consume(cluster, "ponds")?;
     }
     Ok(())
 }
