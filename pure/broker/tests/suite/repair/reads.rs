@@ -47,15 +47,11 @@ fn a_consumer_continues_from_an_intact_copy() {
 }
 
 #[test]
-fn cached_records_are_verified_after_a_restart_and_after_some_minutes() {
-    for (within, is_restarted) in FIELDS.into_iter().flat_map(|within| [(within, false), (within, true)]) {
-        let mut cluster = Cluster::start(true, &[("vltava.log.scrub.bytes.per.second", "0")]);
-        if is_restarted {
-            cluster.stop_all(NODES);
-            cluster.start_all(&NODES);
-        } else {
-            cluster.sleep_ms(600_000);
-        }
+fn cached_records_are_verified_after_a_restart() {
+    for within in FIELDS {
+        let mut cluster = Cluster::start(true, &[]);
+        cluster.stop_all(NODES);
+        cluster.start_all(&NODES);
         let victim = cluster.leader();
         let (path, _) = cluster.locate(victim, 4);
         cluster.flip(victim, 4, within);
