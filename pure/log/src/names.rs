@@ -7,6 +7,10 @@ pub(crate) const INDEX: &str = "index";
 pub(crate) const TIMEINDEX: &str = "timeindex";
 pub(crate) const TXNINDEX: &str = "txnindex";
 pub(crate) const SNAPSHOT: &str = "snapshot";
+/// The digests of the segment's blocks.
+pub(crate) const BLOCKS: &str = "vltava_blocks";
+/// Those that a scrub is collecting.
+pub(crate) const STAGED_BLOCKS: &str = "vltava_blocks.tmp";
 /// A marker file: the offsets from the one that it holds up to this segment were compacted away, not lost.
 pub(crate) const GAP: &str = "vltava_gap";
 /// An empty marker file: the log may start at this offset, below its first segment, because those records are remote.
@@ -39,7 +43,7 @@ pub(crate) const LEADER_EPOCH_CHECKPOINT: &str = "leader-epoch-checkpoint";
 pub(crate) const PARTITION_METADATA: &str = "partition.metadata";
 
 /// The files of one segment. The segment exists if the first of them does.
-pub(crate) const SEGMENT_SUFFIXES: [&str; 6] = [LOG, INDEX, TIMEINDEX, TXNINDEX, SNAPSHOT, GAP];
+pub(crate) const SEGMENT_SUFFIXES: [&str; 7] = [LOG, INDEX, TIMEINDEX, TXNINDEX, SNAPSHOT, GAP, BLOCKS];
 
 pub(crate) fn path(directory: &str, base: Offset, suffix: &str) -> String {
     format!("{directory}/{:020}.{suffix}", base.0)

@@ -342,6 +342,7 @@ impl Replica {
         if let (Ok(log), Role::Leader(_), true) = (&mut self.log, &self.role, error.is_damage()) {
             // If this fails, recovery replays the producers, and refuses if the damage prevents that.
             drop(log.save_producers());
+            log.save_blocks();
         }
         if error.is_fatal() {
             self.go_offline_for(error);

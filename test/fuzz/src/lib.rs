@@ -2,6 +2,7 @@
 //! configuration and stored files. A case number determines its input.
 
 mod allocations;
+mod block_digests;
 mod bucket_objects;
 mod cidr;
 mod client_metrics;
@@ -59,6 +60,7 @@ impl Tally {
             legacy_messages::run(&mut Rng::new(case));
             unread::run(&mut Rng::new(case));
             journal::run(&mut Rng::new(case));
+            block_digests::run(&mut Rng::new(case));
             manifests::run(&mut Rng::new(case));
             cidr::run(&mut Rng::new(case));
             conditions::run(&mut Rng::new(case));

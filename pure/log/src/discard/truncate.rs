@@ -222,7 +222,7 @@ impl Log {
             end = found.header.next_offset();
         }
         // Those headers were not verified.
-        active.digest = digest;
+        active.set_digest(digest);
         Ok(end)
     }
 

@@ -397,6 +397,7 @@ impl Log {
         active.offsets.release();
         active.times.release();
         self.take_snapshot()?;
+        self.save_blocks();
         self.begin_segment(now);
         Ok(())
     }

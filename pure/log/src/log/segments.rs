@@ -30,6 +30,12 @@ impl Log {
         list
     }
 
+    /// Ends the active segment's current block and writes the digests of its blocks, for a log that rolls or closes.
+    pub fn save_blocks(&mut self) {
+        let dir = Self::partition_dir(&self.disk, &self.identity);
+        self.segments.last_mut().expect("a log always has an active segment").close_blocks(dir);
+    }
+
     pub(crate) fn listed(&self, at: usize) -> Listed {
         let (segment, end) = (&self.segments[at], self.segment_end(at));
         if let Some(damage) = &segment.damage {

@@ -256,15 +256,17 @@ impl Log {
             self.disk.rename(&format!("{path}{}", names::CLEANED), &format!("{path}{}", names::SWAP))?;
         }
         self.schedule_deletion(now, &sources, &CLEANED_SUFFIXES, permit)?;
+        self.schedule_deletion(now, &sources, &[names::BLOCKS], permit)?;
         self.schedule_deletion(now, &sources[1..], &[names::SNAPSHOT, names::GAP], permit)?;
         for suffix in written {
             let path = names::path(&self.identity.folder, cleaned.base, suffix);
             self.disk.rename(&format!("{path}{}", names::SWAP), &path)?;
         }
-        let segment = Segment {
+        let mut segment = Segment {
             head: cleaned.head(),
             bytes: cleaned.bytes,
             digest: cleaned.digest,
+            blocks: cleaned.blocks,
             offsets: cleaned.offsets,
             times: cleaned.times,
             first_timestamp: cleaned.first_timestamp,
@@ -275,6 +277,7 @@ impl Log {
             aborted_digest: cleaned.aborted_digest,
             ..Segment::new(cleaned.base, now.wall)
         };
+        segment.close_blocks(Self::partition_dir(&self.disk, &self.identity));
         // Its contents are durable, but the rename is not yet.
         self.durability.sealed_changed();
         self.open_files.forget(&sources);

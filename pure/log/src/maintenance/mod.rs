@@ -75,6 +75,8 @@ impl Log {
         if !idle {
             self.check_marker()?;
         }
+        let dir = Self::partition_dir(&self.disk, &self.identity);
+        self.segments.last_mut().expect("a log always has an active segment").write_blocks(dir);
         if idle || self.active_ref().offsets.unwritten_entries() >= UNWRITTEN_ENTRIES_MAX {
             self.write_indexes()?;
         }
@@ -170,6 +172,7 @@ impl Log {
             None => {}
         }
         self.save_producers()?;
+        self.save_blocks();
         Ok(self.deletions.take_obsolete().iter().try_for_each(|path| self.disk.remove(path))?)
     }
 

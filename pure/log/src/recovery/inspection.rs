@@ -5,16 +5,15 @@ use crate::epochs::Epochs;
 use crate::error::Error;
 use crate::log::Log;
 use crate::recovery::audit::{Audit, Remedy, loss};
-use crate::segment::damage::{Damage, DamagedRange, Finding};
+use crate::segment::block_check::BlockCheck;
+use crate::segment::blocks::BlockFile;
+use crate::segment::damage::{Damage, DamagedRange, Finding, RANGES_MAX};
 use crate::segment::fingerprints::FOREIGN;
 use crate::segment::list::{CHANGED, Listed};
 use crate::segment::walk::{Part, Place, Walk, reach};
 use crate::segment::{PartitionDir, Segment, log_path};
 use std::ops::Range;
 use types::Offset;
-
-/// A segment with more counts as damaged throughout.
-const RANGES_MAX: usize = 1_000;
 
 pub(crate) struct Inspection<'a> {
     dir: PartitionDir<'a>,
@@ -28,13 +27,25 @@ pub(crate) struct Inspection<'a> {
     why: Option<(u32, String)>,
     /// The damage cannot be located, so no batch of the segment is certain to be right.
     is_unlocated: bool,
+    /// The digests of its blocks have located the damage, whatever the `Finding` is.
+    is_confirmed: bool,
 }
 
 impl<'a> Inspection<'a> {
     /// `segment` is empty.
     pub(crate) fn new(dir: PartitionDir<'a>, audit: &'a Audit, segment: Segment) -> Self {
         let (expected, after) = (audit.expected(segment.base), segment.base);
-        Inspection { dir, audit, expected, segment, ranges: Vec::new(), after, why: None, is_unlocated: false }
+        Inspection {
+            dir,
+            audit,
+            expected,
+            segment,
+            ranges: Vec::new(),
+            after,
+            why: None,
+            is_unlocated: false,
+            is_confirmed: false,
+        }
     }
 
     /// Where a segment of this length ends, unless it is the last and may have had records that the list lacks.
@@ -64,9 +75,13 @@ impl<'a> Inspection<'a> {
         if self.expected.head.contradicts(&walk.head(base)) {
             return Err(loss(self.dir, base, 0, FOREIGN));
         }
+        let mut blocks = BlockCheck::default();
         if self.audit.remedy == Remedy::ServeIntact {
             self.expected.finding = Some(Finding::of(begin, &epochs, self.expected.finding));
+            blocks = BlockCheck::run(begin(), BlockFile::of(self.dir, base).read(), self.expected.digest);
+            self.is_confirmed = blocks.is_complete(length);
         }
+        let mut walk = walk.rejecting(&blocks.rejected);
         while let Some(part) = walk.next_known(&epochs).filter(|_| !self.is_unlocated) {
             match part {
                 Part::Intact(found) => {
@@ -119,7 +134,9 @@ impl<'a> Inspection<'a> {
             self.expected.finding = Some(Finding::Unlocated);
         } else if self.expected.finding == Some(Finding::Unlocated) {
             types::mark!("header-changed-beside-damage");
-            (self.is_unlocated, self.why) = (true, Some((0, CHANGED.to_owned())));
+            if !self.is_confirmed {
+                (self.is_unlocated, self.why) = (true, Some((0, CHANGED.to_owned())));
+            }
         }
         let (position, why) = self.why.take().unwrap_or_else(|| match listed {
             _ if length == 0 => (0, "the file is missing or empty".to_owned()),

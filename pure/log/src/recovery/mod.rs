@@ -198,8 +198,9 @@ impl Recovery {
         log.check_time_indexes(&audit, &mut report)?;
         self.load_producers(&mut log, &audit, &contents, &mut report)?;
         let digest_of = audit.digests(self, &log.epochs);
-        for segment in log.segments.iter_mut().filter(|segment| segment.damage.is_none()) {
-            segment.digest = Some(digest_of(segment.base)).filter(|it| it.bytes <= segment.bytes).unwrap_or_default();
+        for segment in &mut log.segments {
+            let listed = Some(digest_of(segment.base)).filter(|it| it.bytes <= segment.bytes).unwrap_or_default();
+            segment.set_digest(if segment.damage.is_none() { listed } else { segment.digest });
         }
         if log.active_ref().damage.is_some() {
             // The name of the new segment keeps the damaged offsets from being used again.

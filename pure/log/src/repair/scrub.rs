@@ -6,6 +6,7 @@ use crate::epochs::KnownEpochs;
 use crate::error::Error;
 use crate::log::Log;
 use crate::names;
+use crate::segment::blocks::{BLOCK_BYTES, BlockFile, ends_block};
 use crate::segment::damage::DamagedRange;
 use crate::segment::fingerprints::{FOREIGN, Head};
 use crate::segment::list::Digest;
@@ -24,6 +25,8 @@ pub struct ScrubCursor {
     offset: Offset,
     /// The place of `offset`, which holds while its segment is unchanged.
     within: Option<(Version, Place)>,
+    /// The end of the last block before that place, if the segment gets a new file of blocks.
+    staged_to: Option<Digest>,
     /// The last job found damage here. It counts when a second one finds it too.
     is_suspect: bool,
 }
@@ -32,7 +35,7 @@ impl ScrubCursor {
     /// The start of the segment that holds `offset`.
     #[must_use]
     pub fn at(offset: Offset) -> ScrubCursor {
-        ScrubCursor { offset, within: None, is_suspect: false }
+        ScrubCursor { offset, within: None, staged_to: None, is_suspect: false }
     }
 }
 
@@ -57,6 +60,8 @@ pub struct Scrub {
     aborted_digest: u32,
     head: Head,
     digest: Digest,
+    /// An entry that its file of blocks should have.
+    written_block: Digest,
     /// The damage that is known already.
     damaged: Vec<DamagedRange>,
 }
@@ -66,8 +71,12 @@ pub struct Scrubbed {
     pub bytes: u64,
     cursor: ScrubCursor,
     version: Version,
-    /// Set if it covers the whole segment, and the log's own does not.
-    digest: Option<Digest>,
+    /// Of the batches so far.
+    digest: Digest,
+    /// It covers the whole segment, and the log's own does not.
+    is_digest_new: bool,
+    /// A new file of blocks is complete, and ends with it.
+    has_staged_blocks: bool,
     result: Result<ScrubCursor, Error>,
 }
 
@@ -75,7 +84,7 @@ impl Scrubbed {
     /// Whether [`Log::adopt_digest`] has anything to do.
     #[must_use]
     pub fn has_new_digest(&self) -> bool {
-        self.digest.is_some()
+        self.is_digest_new || self.has_staged_blocks
     }
 
     /// Whether it has failed for a reason that may pass, such as a lack of file descriptors.
@@ -96,19 +105,51 @@ impl Scrub {
     #[must_use]
     pub fn run(self) -> Scrubbed {
         let mut place = self.place;
-        let result = self.verify(&mut place).map(|()| match place.position < self.bytes {
-            true => ScrubCursor { within: Some((self.version, place)), ..ScrubCursor::at(place.after) },
+        let start = if place.position == 0 { self.lacks_blocks().then(Digest::default) } else { self.cursor.staged_to };
+        let mut ends = Vec::from_iter(start);
+        let verified = self.verify(&mut place, &mut ends);
+        let staged_to = verified.as_ref().ok().and_then(|()| self.stage(ends, place));
+        let result = verified.map(|()| match place.position < self.bytes {
+            true => ScrubCursor { within: Some((self.version, place)), staged_to, ..ScrubCursor::at(place.after) },
             false if self.version.sealed.is_some() => ScrubCursor::at(self.limit),
             // A busy log has always grown meanwhile.
             false => ScrubCursor::at(Offset(i64::MAX)),
         });
         let bytes = u64::from(place.position - self.place.position);
-        let digest = Some(place.digest).filter(|it| result.is_ok() && it.bytes == self.bytes && *it != self.digest);
-        Scrubbed { bytes, cursor: self.cursor, version: self.version, digest, result }
+        let (digest, is_whole) = (place.digest, result.is_ok() && place.digest.bytes == self.bytes);
+        let is_digest_new = is_whole && digest != self.digest;
+        let has_staged_blocks = is_whole && staged_to == Some(digest) && self.staged().read().last() == Some(&digest);
+        Scrubbed { bytes, cursor: self.cursor, version: self.version, digest, is_digest_new, has_staged_blocks, result }
     }
 
-    fn verify(&self, place: &mut Place) -> Result<(), Error> {
-        let (dir, base) = (PartitionDir { disk: &self.disk, path: &self.directory }, self.version.base);
+    fn partition_dir(&self) -> PartitionDir<'_> {
+        PartitionDir { disk: &self.disk, path: &self.directory }
+    }
+
+    fn staged(&self) -> BlockFile<'_> {
+        BlockFile::staged(self.partition_dir(), self.version.base)
+    }
+
+    fn lacks_blocks(&self) -> bool {
+        let has_entry = |end: Digest| BlockFile::of(self.partition_dir(), self.version.base).read().contains(&end);
+        self.bytes >= BLOCK_BYTES
+            && self.damaged.is_empty()
+            && (self.digest.bytes < self.bytes || self.written_block.bytes > 0 && !has_entry(self.written_block))
+    }
+
+    /// Writes the blocks of a piece that has reached `place`. Returns the end of the last one, unless this pass collects none.
+    fn stage(&self, mut ends: Vec<Digest>, place: Place) -> Option<Digest> {
+        if place.position == self.bytes && ends.last()?.bytes < place.digest.bytes {
+            ends.push(place.digest);
+        }
+        let (previous, new) = ends.split_first()?;
+        self.staged().append(*previous, new).ok()?;
+        ends.last().copied()
+    }
+
+    /// Adds the end of each block to `ends`, if that has the end of the previous one.
+    fn verify(&self, place: &mut Place, ends: &mut Vec<Digest>) -> Result<(), Error> {
+        let (dir, base) = (self.partition_dir(), self.version.base);
         let corrupt = |position: u32, why| Error::Corrupt { path: log_path(dir, base), position: position.into(), why };
         let file = dir.open(base, names::LOG, Open::Read)?;
         let length = file.length()?;
@@ -132,6 +173,9 @@ impl Scrub {
                 Some(Part::Intact(_)) => *place = walk.place,
                 Some(Part::Damaged { bytes, why }) => return Err(corrupt(bytes.start, why)),
                 None => break,
+            }
+            if ends.last().is_some_and(|start| ends_block(*start, place.digest)) {
+                ends.push(place.digest);
             }
         }
         Ok(())
@@ -158,6 +202,7 @@ impl Log {
             aborted_digest: segment.aborted_digest,
             head: segment.head(),
             digest: segment.digest,
+            written_block: segment.blocks.written(),
             damaged: segment.damaged().to_vec(),
         })
     }
@@ -173,8 +218,8 @@ impl Log {
         }
     }
 
-    /// Completes the digest of a segment that Kafka or an earlier release has written, or that a crash or a truncation has left
-    /// without one.
+    /// Completes the digests of a segment that Kafka or an earlier release has written, or that a crash, a truncation or a full disk
+    /// has left without them.
     pub fn adopt_digest(&mut self, scrubbed: &Scrubbed) {
         let at = self.segment_of(scrubbed.version.base);
         let is_current = self.version_of(at) == scrubbed.version;
@@ -185,11 +230,16 @@ impl Log {
                 && scrubbed.cursor.within.is_none()
                 && scrubbed.bytes < u64::from(self.segments[at].bytes)
         );
-        let segment = &mut self.segments[at];
-        if let Some(digest) =
-            scrubbed.digest.filter(|it| is_current && (segment.digest.bytes..=segment.bytes).contains(&it.bytes))
-        {
-            segment.digest = digest;
+        if !is_current {
+            return;
+        }
+        let (segment, digest) = (&mut self.segments[at], scrubbed.digest);
+        if scrubbed.is_digest_new && (segment.digest.bytes..=segment.bytes).contains(&digest.bytes) {
+            segment.set_digest(digest);
+        }
+        let staged = BlockFile::staged(Self::partition_dir(&self.disk, &self.identity), segment.base);
+        if scrubbed.has_staged_blocks && digest.bytes <= segment.digest.bytes && staged.install().is_ok() {
+            segment.blocks.continue_from(digest);
         }
     }
 

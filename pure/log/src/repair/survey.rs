@@ -13,6 +13,8 @@ use crate::repair::neighbors::{self, Neighbors};
 use crate::repair::offset_gap::{Fact, LogKind, Verdict};
 use crate::repair::salvage::{Salvaged, Wanted};
 use crate::repair::stored_epochs::StoredEpochs;
+use crate::segment::block_check::BlockCheck;
+use crate::segment::blocks::BlockFile;
 use crate::segment::damage::Finding;
 use crate::segment::fingerprints::{Anchor, FOREIGN};
 use crate::segment::leftovers::{self, Contents};
@@ -352,11 +354,16 @@ impl Surveyor<'_> {
         let inspected = earlier.map(|_| self.audit.inspected_epochs(&known.all, next.or(final_end)));
         let epochs = inspected.unwrap_or_else(|| known.clone());
         let begin = || Walk::new(&file, length, limit, &epochs.all, Place::start_of(base));
-        let mut walk = begin().expecting(digest);
+        let blocks = match earlier.is_some() || self.rejects_blocks(next.is_some()) {
+            true => BlockCheck::run(begin(), BlockFile::of(self.recovery.partition_dir(), base).read(), digest),
+            false => BlockCheck::default(),
+        };
+        let mut walk = begin().expecting(digest).rejecting(&blocks.rejected);
         let (mut place, before) = (walk.place, self.survey.clone());
         let has_failed = self.audit.evidence.summary.is_some_and(|summary| summary.is_interrupted);
         let is_replaced = has_failed && self.audit.list.contradicts(&walk.head(base));
         let is_unlocated = earlier.is_some()
+            && !blocks.is_complete(length)
             && Finding::of(begin, &epochs, earlier) == Finding::Unlocated
             && !holds(&file, length, base..limit, digest);
         while let Some(part) = walk.next() {
@@ -402,6 +409,13 @@ impl Surveyor<'_> {
             self.cross_gap(base, length, place.after..next)?;
         }
         Ok(!(self.is_open() && self.is_beyond_repair()))
+    }
+
+    /// Whether a block that differs from its digest is a hole. Where another copy can fill them, holes stay small: a replica may be
+    /// damaged in the same block, and the bucket may lack its end. But only a digest shows a batch that has moved within a gap.
+    fn rejects_blocks(&self, is_sealed: bool) -> bool {
+        let has_bucket = self.recovery.config.remote.uploads || self.recovery.config.remote.is_tiered;
+        self.audit.evidence.is_only_replica && (!has_bucket || self.survey.is_compacted && is_sealed)
     }
 
     /// Whether the list knows this batch. One that it knows shows that the directory as a whole is the right one.

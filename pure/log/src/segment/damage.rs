@@ -2,9 +2,8 @@
 //! be restored. Scans step over them, and a read that reaches one fails. Each start derives the ranges from the files
 //! again.
 //!
-//! The listed digest of a damaged segment cannot be verified, because it covers the damaged batches. But the others still need one:
-//! if offsets 6 and 8 to 24 are damaged, a flipped bit can move the batch at 7 to 23, and it is still in order. So the list also
-//! keeps the segment's [`Finding`], and the next inspection compares its own with that.
+//! The digests of a segment's blocks confirm its other batches (`block_check`). A segment that lacks them cannot get any while it is
+//! damaged. So the list also keeps its [`Finding`], and the next inspection compares its own with that.
 
 use crate::digest::add_to_digest;
 use crate::disk::dyn_disk::DynFile;
@@ -15,6 +14,9 @@ use crate::segment::scan::{Found, Scan};
 use crate::segment::walk::Walk;
 use std::ops::Range;
 use types::Offset;
+
+/// A segment with more damaged ranges counts as damaged throughout.
+pub(crate) const RANGES_MAX: usize = 1_000;
 
 #[derive(Debug)]
 pub(crate) struct Damage {

@@ -9,6 +9,8 @@ use crate::segment::scan::Scan;
 use std::collections::BTreeSet;
 use types::Offset;
 
+const INDEXES: [&str; 3] = [names::INDEX, names::TIMEINDEX, names::TXNINDEX];
+
 /// The files of a partition directory, by kind.
 #[derive(Debug, Default)]
 pub(crate) struct Contents {
@@ -95,7 +97,7 @@ fn is_deleted_log(name: &str) -> bool {
 pub(crate) fn remove_remains(dir: PartitionDir<'_>, contents: &Contents, notes: &mut Vec<String>) -> Result<(), Error> {
     let remove = |name: &String| dir.disk.remove(&format!("{}/{name}", dir.path));
     for name in &contents.orphaned_files {
-        if !name.ends_with(names::GAP) {
+        if INDEXES.iter().any(|suffix| name.ends_with(suffix)) {
             notes.push(format!("removed the orphaned index file {name}"));
         }
         remove(name)?;
@@ -194,11 +196,11 @@ fn contents(dir: PartitionDir<'_>, notes: &mut Vec<String>) -> Result<Contents, 
         }
     }
     for name in &list {
-        if let Some((base, suffix @ (names::INDEX | names::TIMEINDEX | names::TXNINDEX | names::GAP))) =
-            names::parse(name)
+        if let Some((base, suffix)) = names::parse(name)
+            && (INDEXES.contains(&suffix) || [names::GAP, names::BLOCKS].contains(&suffix))
             && contents.segments.binary_search(&base).is_err()
         {
-            contents.orphans.extend((suffix != names::GAP).then_some(base));
+            contents.orphans.extend(INDEXES.contains(&suffix).then_some(base));
             contents.orphaned_files.push(name.clone());
         }
     }

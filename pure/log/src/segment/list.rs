@@ -11,10 +11,10 @@
 //! |---|---|
 //! | The offsets and the size | At startup |
 //! | `head`, the fingerprints of the first batches | At startup, and before a follower, a move, an upload or a repair reads the segment |
-//! | `digest`, of all batch headers | By scrubs, repairs and compaction, which also reads its output back |
+//! | `digest`, of all batch headers | By scrubs, repairs and compaction, which also reads its output back. Block by block in an only replica's damaged segment |
 //! | `aborted_digest`, of the transaction index | At startup, and whenever the index is used |
 //! | `is_suspect` | Such a segment is read completely at each start, so a restored file is noticed |
-//! | `finding`, of a segment that was served with damage | At startup, and before its damaged records are given up |
+//! | `finding`, of a segment that was served with damage and lacks the digests of its blocks | At startup, and before its damaged records are given up |
 //!
 //! The list also repeats the leader epochs that `leader-epoch-checkpoint` may lose in a power loss. Kafka fsyncs that file for each
 //! new epoch of each partition; here one write of `.vltava_state` makes them durable for the whole log directory.
@@ -50,18 +50,32 @@ impl Digest {
     pub(crate) fn extend(&mut self, position: u32, header: &Header) {
         if position == self.bytes {
             self.bytes += u32::try_from(header.size_bytes()).expect("a batch fits a segment");
-            let place = header.base_offset.0 ^ i64::from(self.bytes) << 32;
-            let content = i64::from(header.leader_epoch.0) << 32 | i64::from(header.crc);
-            let sum = self.value.wrapping_add(add_to_digest(0, &[place, content]) << 1);
+            let sum = self.value.wrapping_add(Digest::term(self.bytes, header));
             self.value = sum | u32::from(fingerprint(header).is_none());
         }
+    }
+
+    /// What a batch that ends at position `end` adds to the value.
+    pub(crate) fn term(end: u32, header: &Header) -> u32 {
+        let place = header.base_offset.0 ^ i64::from(end) << 32;
+        let content = i64::from(header.leader_epoch.0) << 32 | i64::from(header.crc);
+        add_to_digest(0, &[place, content]) << 1
+    }
+
+    /// The sum of the terms that were added since it was `earlier`.
+    pub(crate) fn since(self, earlier: Digest) -> u32 {
+        (self.value & !1).wrapping_sub(earlier.value & !1)
+    }
+
+    pub(crate) fn has_rewritten_batch(self) -> bool {
+        self.value & 1 == 1
     }
 
     /// As `extend`. Fails at the batch with which it should have become `expected`.
     pub(crate) fn extend_to(&mut self, expected: Digest, position: u32, header: &Header) -> Result<(), String> {
         self.extend(position, header);
         // A crash can lose the checkpoint after a segment's first compaction, which may have kept its size.
-        let is_comparable = self.value & 1 <= expected.value & 1;
+        let is_comparable = !self.has_rewritten_batch() || expected.has_rewritten_batch();
         match is_comparable && position < expected.bytes && self.bytes >= expected.bytes && *self != expected {
             true => Err(CHANGED.to_owned()),
             false => Ok(()),

@@ -1,6 +1,8 @@
 //! A log segment: its data file, indexes and timestamps.
 
 pub(crate) mod batches;
+pub(crate) mod block_check;
+pub(crate) mod blocks;
 pub(crate) mod damage;
 pub(crate) mod fingerprints;
 pub(crate) mod gaps;
@@ -21,6 +23,7 @@ use crate::disk::dyn_disk::{DynDisk, DynFile};
 use crate::disk::{Disk, DiskFile, ErrorKind, Open};
 use crate::error::{Error, FilePath};
 use crate::names;
+use blocks::Blocks;
 use damage::Damage;
 use fingerprints::Head;
 use index::{Entry, Index, OffsetEntry, TimeEntry};
@@ -46,6 +49,7 @@ pub(crate) struct Segment {
     /// Outdated while the segment is empty; see `head()`.
     pub head: Head,
     pub digest: Digest,
+    pub blocks: Blocks,
     /// Only a sealed segment has any.
     pub damage: Option<Box<Damage>>,
     pub max_timestamp: Timestamp,
@@ -111,6 +115,7 @@ impl Segment {
             first_timestamp: Timestamp::NONE,
             head: Head::empty(base),
             digest: Digest::default(),
+            blocks: Blocks::default(),
             damage: None,
             max_timestamp: Timestamp::NONE,
             max_timestamp_offset: Offset::NONE,
@@ -142,6 +147,7 @@ impl Segment {
         }
         self.head.note(self.bytes, header);
         self.digest.extend(self.bytes, header);
+        self.blocks.note(self.digest);
         if header.max_timestamp > self.max_timestamp {
             self.max_timestamp = header.max_timestamp;
             self.max_timestamp_offset = header.last_offset();
@@ -156,6 +162,11 @@ impl Segment {
         self.unindexed_bytes += bytes;
         self.bytes += bytes;
         self.changed = now;
+    }
+
+    /// Replaces the digest, and forgets the blocks that were noted with the previous one.
+    pub(crate) fn set_digest(&mut self, digest: Digest) {
+        (self.digest, self.blocks) = (digest, Blocks::ending_at(digest));
     }
 
     /// Adds the largest timestamp so far to the time index, if it exceeds the last entry's.

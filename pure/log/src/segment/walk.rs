@@ -6,6 +6,7 @@
 //! | A header or length is invalid, a CRC does not match, or a sector cannot be read | up to the next intact batch |
 //! | A base offset or leader epoch does not fit the neighbors or the epoch checkpoint | that batch, or both if either may be wrong |
 //! | Every batch passes, but their digest is not the listed one | the whole segment |
+//! | The caller has compared the blocks with their digests (`block_check`) | also what that has rejected |
 
 use crate::disk::DiskFile;
 use crate::disk::dyn_disk::DynFile;
@@ -21,7 +22,7 @@ use types::{LeaderEpoch, Offset};
 
 const WINDOW_BYTES: usize = 1 << 20;
 /// A longer batch is read only if it ends at another header or at the end of the file, because its length may be damaged.
-const PLAUSIBLE_BYTES_MAX: usize = 8 << 20;
+pub(crate) const PLAUSIBLE_BYTES_MAX: usize = 8 << 20;
 /// So many batches behind a gap or a new epoch are compared with it, because the nearest may have wrong headers too.
 pub(crate) const LOOKAHEAD: usize = 3;
 /// More than any codec achieves, because each record has another offset delta.
@@ -50,6 +51,13 @@ impl Place {
 pub(crate) enum Part {
     Intact(Found),
     Damaged { bytes: Range<u32>, why: String },
+}
+
+/// Bytes that count as damaged, whatever a walk finds in them.
+#[derive(Debug)]
+pub(crate) struct Rejected {
+    pub bytes: Range<u32>,
+    pub why: String,
 }
 
 /// What the headers in damaged bytes say. No checksum confirms it.
@@ -84,6 +92,7 @@ pub(crate) struct Walk<'a> {
     limit: Offset,
     epochs: &'a Epochs,
     expected: Digest,
+    rejected: &'a [Rejected],
     pub place: Place,
     buffer: Vec<u8>,
     buffer_at: u32,
@@ -91,12 +100,27 @@ pub(crate) struct Walk<'a> {
 
 impl<'a> Walk<'a> {
     pub fn new(file: &'a DynFile, length: u32, limit: Offset, epochs: &'a Epochs, place: Place) -> Walk<'a> {
-        Walk { file, length, limit, epochs, expected: Digest::default(), place, buffer: Vec::new(), buffer_at: 0 }
+        Walk {
+            file,
+            length,
+            limit,
+            epochs,
+            expected: Digest::default(),
+            rejected: &[],
+            place,
+            buffer: Vec::new(),
+            buffer_at: 0,
+        }
     }
 
     /// A mismatch is reported as damage from position 0, which overrules the batches that were reported intact.
     pub fn expecting(self, expected: Digest) -> Walk<'a> {
         Walk { expected, ..self }
+    }
+
+    /// `rejected` is ascending.
+    pub fn rejecting(self, rejected: &'a [Rejected]) -> Walk<'a> {
+        Walk { rejected, ..self }
     }
 
     /// That mismatch is explained by damage that the caller has found.
@@ -119,6 +143,11 @@ impl<'a> Walk<'a> {
         let position = self.place.position;
         if position >= self.length {
             return None;
+        }
+        let rejected = self.rejected.get(self.rejected.partition_point(|it| it.bytes.end <= position));
+        if let Some(Rejected { bytes, why }) = rejected.filter(|it| it.bytes.contains(&position)) {
+            self.place.position = bytes.end;
+            return Some(Part::Damaged { bytes: position..bytes.end, why: why.clone() });
         }
         let checked = match self.batch_at(position) {
             Ok(found) => self.check_neighbors(&found).map(|()| found),
@@ -350,7 +379,16 @@ impl<'a> Walk<'a> {
     }
 
     pub fn is_in_range(&self, header: &Header) -> bool {
-        order::check_offsets(header, self.place.after..self.limit).is_ok()
+        order::check_offsets(header, self.offsets()).is_ok()
+    }
+
+    /// Those that are left for the next batches.
+    pub fn offsets(&self) -> Range<Offset> {
+        self.place.after..self.limit
+    }
+
+    pub fn epoch_at(&self, offset: Offset) -> Option<LeaderEpoch> {
+        self.epochs.at(offset)
     }
 
     /// Where the damage that begins at `position` ends. Its own length is tried first, because a record may contain a batch.
@@ -367,7 +405,7 @@ impl<'a> Walk<'a> {
 
     /// Fewer bytes only at the end of the segment. What cannot be read appears as zeros, so that a bad sector is repaired like
     /// any other damage.
-    fn read(&mut self, position: u32, bytes: usize) -> &[u8] {
+    pub fn read(&mut self, position: u32, bytes: usize) -> &[u8] {
         let left = (self.length - position) as usize;
         let bytes = bytes.min(left);
         let held = position.checked_sub(self.buffer_at).map(|from| from as usize);

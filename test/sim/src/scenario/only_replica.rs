@@ -164,8 +164,11 @@ impl Run {
                     }
                     _ => disk.rot(path, position as u64, mask),
                 }
-                let damaged = [0..bytes.len(), position..bytes.len(), position..position + 1];
-                self.note_damage(path, bytes, damaged[kind.min(2)].clone());
+                match kind {
+                    // Each segment is a single block, whose digest cannot be compared without the lost headers.
+                    0 | 1 => self.damaged.extend(self.offsets_of(path)),
+                    _ => self.note_flip(path, bytes, position),
+                }
             }
         }
         if is_running {
@@ -179,15 +182,15 @@ impl Run {
         self.sleep(SETTLE_MS);
     }
 
-    /// Damage costs the batches that it touches. A wrong base offset or leader epoch, or a second damage, may cost the segment.
-    fn note_damage(&mut self, path: &str, segment: &[u8], bytes: std::ops::Range<usize>) {
+    /// A flip costs the batch that it touches. A wrong base offset or leader epoch, or a second damage, may cost the segment.
+    fn note_flip(&mut self, path: &str, segment: &[u8], flipped: usize) {
         let (mut position, mut is_located) = (0, true);
         for (header, batch) in Batches::new(segment).map_while(Result::ok) {
-            if position < bytes.end && bytes.start < position + batch.len() {
+            if (position..position + batch.len()).contains(&flipped) {
                 // An earlier flip can have given this header any offsets.
                 let offsets = header.base_offset.0..header.next_offset().0;
                 self.damaged.extend(self.offsets_of(path).filter(|offset| offsets.contains(offset)));
-                is_located &= bytes.len() > 1 || bytes.start >= position + 16;
+                is_located &= flipped >= position + 16;
             }
             is_located &= record::crc_matches(batch);
             position += batch.len();

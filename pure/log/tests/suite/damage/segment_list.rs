@@ -47,13 +47,20 @@ impl Checkpoint {
     pub(super) fn serve_and_update(&mut self, disk: &MemoryDisk, trust: Trust) -> Result<Log, Error> {
         let (mut log, _) = self.recovery(disk, config(), trust).run_despite_damage(self.evidence, &self.list)?;
         log.set_high_watermark(log.end_offset());
-        let Some(error) = scrub_error(&log) else { return Ok(log) };
-        log.save_producers()?;
-        let mut failed = Checkpoint { list: log.segment_list_after(&error), ..Checkpoint::of(&log, false) };
-        assert!(failed.list != self.list, "the inspection has missed what a scrub finds: {error}");
-        failed.evidence.summary = failed.evidence.summary.map(Summary::interrupted);
+        let Some(failed) = Checkpoint::after(&mut log) else { return Ok(log) };
+        assert!(failed.list != self.list, "the inspection has missed what a scrub finds: {:?}", scrub_error(&log));
         *self = failed;
         self.serve_and_update(disk, Trust::Killed)
+    }
+
+    /// That of a log which a broker closes because a scrub has found damage.
+    pub(super) fn after(log: &mut Log) -> Option<Checkpoint> {
+        let error = scrub_error(log)?;
+        log.save_producers().unwrap();
+        log.save_blocks();
+        let mut failed = Checkpoint { list: log.segment_list_after(&error), ..Checkpoint::of(log, false) };
+        failed.evidence.summary = failed.evidence.summary.map(Summary::interrupted);
+        Some(failed)
     }
 }
 
@@ -182,12 +189,21 @@ type Damage<'a> = &'a dyn Fn(&mut Vec<u8>, usize);
 
 /// Each damage is followed by a restart. Returns the unreadable offsets, after checking that no batch is served at wrong ones.
 fn after_damages(damages: &[Damage]) -> Vec<std::ops::Range<i64>> {
+    after_damages_with(true, damages)
+}
+
+/// Without a digest, as after a takeover from Kafka, only the finding of the previous inspection judges the batches.
+fn after_damages_with(has_digest: bool, damages: &[Damage]) -> Vec<std::ops::Range<i64>> {
     let mut writer = Writer::new(1);
     for _ in 0..20 {
         let mut builder = Builder::new(Template::default());
         let first = writer.log.end_offset().0;
         (first..first + 4).for_each(|offset| builder.append(Timestamp(1000), None, Some(&offset.to_be_bytes()), &[]));
         writer.append(builder.finish(), Origin::Client);
+    }
+    if !has_digest {
+        let inherited = Checkpoint { evidence: Evidence::default(), ..writer.close() };
+        writer.log = inherited.recover(&writer.disk, config(), Trust::Stopped).unwrap().0;
     }
     let (mut checkpoint, intact) = (writer.close(), files(&writer.disk));
     let (disk, size) = (disk_with(&intact), record::Header::parse(&intact[FIRST]).unwrap().size_bytes());
@@ -226,17 +242,26 @@ fn a_batch_that_was_out_of_order_stays_unreadable_when_its_neighbor_is_damaged_t
     let cut = |batch: usize| move |it: &mut Vec<u8>, size: usize| it.truncate(batch * size + 9);
     // Batch 5 has the offsets 20 to 23, and the segment ends at 36.
     let whole = Vec::from_iter(Some(0..36));
-    assert_eq!(after_damages(&[&moved(5, 22), &cut(6)]), whole);
-    assert_eq!(after_damages(&[&payload(1), &moved(5, 22), &cut(6)]), whole);
-    assert_eq!(after_damages(&[&moved(5, 18), &payload(4)]), whole);
-    assert_eq!(after_damages(&[&moved(5, 22), &raised(6)]), whole);
-    assert_eq!(after_damages(&[&payload(4), &moved(5, 14), &zeroed(3)]), whole);
+    let without_digest = |damages: &[Damage]| after_damages_with(false, damages);
+    for check in [after_damages, without_digest] {
+        assert_eq!(check(&[&moved(5, 22), &cut(6)]), whole);
+        assert_eq!(check(&[&payload(1), &moved(5, 22), &cut(6)]), whole);
+        assert_eq!(check(&[&moved(5, 18), &payload(4)]), whole);
+        assert_eq!(check(&[&moved(5, 22), &raised(6)]), whole);
+        assert_eq!(check(&[&payload(4), &moved(5, 14), &zeroed(3)]), whole);
+        // They cannot fit.
+        assert_eq!(check(&[&raised(2), &raised(6)]), [8..12, 24..28]);
+    }
 
-    // It cannot fit, is gone, or is still contradicted.
-    assert_eq!(after_damages(&[&raised(5), &zeroed(4), &zeroed(1)]), [4..8, 16..24]);
-    assert_eq!(after_damages(&[&moved(5, 22), &zeroed(5), &zeroed(1)]), [4..8, 20..24]);
-    assert_eq!(after_damages(&[&raised(2), &raised(6)]), [8..12, 24..28]);
-    assert_eq!(after_damages(&[&moved(5, 22), &cut(8)]), [20..24, 32..36]);
+    // It cannot fit, is gone, or is still contradicted. A digest cannot be compared without the lost headers.
+    let cases: [(&[Damage], _); 3] = [
+        (&[&raised(5), &zeroed(4), &zeroed(1)], [4..8, 16..24]),
+        (&[&moved(5, 22), &zeroed(5), &zeroed(1)], [4..8, 20..24]),
+        (&[&moved(5, 22), &cut(8)], [20..24, 32..36]),
+    ];
+    for (damages, located) in cases {
+        assert_eq!((without_digest(damages), after_damages(damages)), (located.to_vec(), whole.clone()));
+    }
 }
 
 #[test]
