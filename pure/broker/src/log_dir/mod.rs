@@ -17,6 +17,7 @@
 //! | `*-offset-checkpoint` | The high watermarks, recovery points, log start offsets and cleaner offsets, for Kafka |
 //! | `.kafka_cleanshutdown` | The broker epoch, between a clean shutdown and the next start |
 //! | `.vltava_{topics,boot,directories,takeover,newcomer,replacing_voter}` | The state in formats 1 to 3, until the first state file |
+//! | `.vltava_journal.{0,1}` | Appends that their segments may lack, until a clean shutdown. They belong to `log::journal` |
 //! | `TOPIC-PARTITION/` | A replica; `log::names` lists its files |
 //! | `TOPIC-PARTITION.ID-{future,delete,stray}/` | The copy of a move, a deleted replica and a stray one |
 //!
@@ -25,7 +26,6 @@
 //!
 //! | File | Content |
 //! |---|---|
-//! | `.vltava_journal.{0,1}` | In each directory, until a clean shutdown; see `log::journal` |
 //! | `.lock` | Locked while a node uses the directory |
 //! | `__cluster_metadata-0/`, `.vltava_catching_up`, `.vltava_reserve` | See the `quorum` crate |
 //! | `bootstrap.checkpoint`, `.vltava_bootstrap.properties` | The initial metadata, from `kafka-storage format` |
