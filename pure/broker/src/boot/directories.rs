@@ -124,11 +124,13 @@ impl Plan {
                 applied.and_then(|()| Journal::open(disk, first_token)).map_err(|error| error.message)
             };
             match steps.and_then(apply) {
-                Ok((journal, Replayed { segments, bytes, .. })) => {
+                Ok((journal, Replayed { segments, bytes, failed })) => {
                     let path = &directory.path;
                     let restored =
                         || format!("restored {bytes} bytes of {segments} segments from the journal of {path}");
                     notes.extend((segments > 0).then(|| (Level::Info, restored())));
+                    let postponed = |error| format!("a log stays offline until the journal is replayed: {error}");
+                    notes.extend(failed.into_values().map(|error| (Level::Warn, postponed(error))));
                     // The node's last shutdown is the least clean of its directories'.
                     if at == METADATA_DIR || !directory.is_new {
                         let first = directories.first().unwrap_or(&directory);

@@ -47,15 +47,8 @@ impl Marker {
     }
 }
 
-/// A segment whose marker is gone was synced before, or deleted.
 pub(super) fn sync_segments<'a>(disk: &DynDisk, markers: impl IntoIterator<Item = &'a Marker>) -> DiskResult<()> {
-    let mut paths = Vec::new();
-    for marker in markers {
-        if is_present(disk, marker)? {
-            paths.push(marker.segment_path());
-        }
-    }
-    disk.sync_files(&paths)
+    disk.sync_files(&Vec::from_iter(markers.into_iter().map(Marker::segment_path)))
 }
 
 /// Unlike `Disk::exists`, it does not take an error for an absence.

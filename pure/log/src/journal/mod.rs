@@ -148,7 +148,9 @@ impl Journal {
         let mut writer = self.writer();
         let segments = writer.close(self.disk())?;
         if self.0.has_files.load(Relaxed) {
-            marker::sync_segments(self.disk(), &segments)?;
+            // A log that has stopped is synced, and has removed its marker.
+            let unsynced = segments.iter().filter(|it| marker::is_present(self.disk(), it) != Ok(false));
+            marker::sync_segments(self.disk(), unsynced)?;
             FILES.iter().try_for_each(|name| self.disk().remove(name))?;
             self.disk().sync_folder("")?;
         }
@@ -195,9 +197,10 @@ impl Retire {
         self.journal.disk()
     }
 
-    /// Commits continue meanwhile. After a failure the files stay full, and a later job tries again.
+    /// Commits continue meanwhile. After a failure the files stay full, and the periodic job tries again.
     pub fn run(self) -> DiskResult<()> {
         let (journal, disk) = (&self.journal, self.journal.disk());
+        journal.writer().forget_deleted_logs(disk);
         let deletes = self.is_periodic && journal.writer().end_period();
         let full = journal.writer().begin_retirement();
         let synced = full.values().try_for_each(|segments| marker::sync_segments(disk, segments));

@@ -99,7 +99,7 @@ impl Contents {
         replayed
     }
 
-    /// Returns the bytes that it has written.
+    /// Returns the size of the entries that the segment lacked.
     fn restore(&self, disk: &DynDisk, marker: &Marker, places: &[Place]) -> DiskResult<u64> {
         if !marker::is_present(disk, marker)? {
             types::mark!("journal-entries-without-marker");
@@ -107,7 +107,7 @@ impl Contents {
         }
         // Retention may have deleted it.
         let Some(segment) = if_exists(disk.open(&marker.segment_path(), Open::Write))? else { return Ok(0) };
-        let (mut length, mut written) = (segment.length()?, 0);
+        let (mut length, mut lacked) = (segment.length()?, 0);
         let (mut wanted, mut found) = (Vec::new(), Vec::new());
         for place in places {
             let position = u64::from(place.position);
@@ -118,13 +118,17 @@ impl Contents {
             wanted.resize(place.length as usize, 0);
             found.resize(wanted.len(), 0);
             let file = self.files[usize::from(place.file)].as_ref().expect("its entries were read");
-            let is_whole = file.read_at(place.at.into(), &mut wanted)? == wanted.len();
-            if is_whole && (segment.read_at(position, &mut found)? < found.len() || found != wanted) {
-                types::mark!("journal-restores-segment");
-                segment.write_at(position, &[&wanted])?;
-                (length, written) = (length.max(position + u64::from(place.length)), written + u64::from(place.length));
+            if file.read_at(place.at.into(), &mut wanted)? < wanted.len() {
+                break;
             }
+            if segment.read_at(position, &mut found)? < found.len() || found != wanted {
+                types::mark!("journal-restores-segment");
+                lacked += u64::from(place.length);
+            }
+            // After a failed write-back, the page cache has bytes that the disk lacks and that no sync would write.
+            segment.write_at(position, &[&wanted])?;
+            length = length.max(position + u64::from(place.length));
         }
-        Ok(written)
+        Ok(lacked)
     }
 }

@@ -13,7 +13,7 @@ pub(super) struct Writer {
     frame: Frame,
     /// The directories of the logs whose replay has failed. While there are any, the files stay as they are.
     unreplayed: BTreeSet<Arc<str>>,
-    /// A job that will retire the full files has not begun yet.
+    /// A job that will retire the full files has not begun yet. After a failure, that is the periodic one.
     is_retirement_requested: bool,
     /// How many files have become full since `end_period`.
     filled: u32,
@@ -59,6 +59,11 @@ impl Writer {
 
     pub(super) fn replayed(&mut self, folder: &str) {
         self.unreplayed.remove(folder);
+    }
+
+    /// No recovery will complete their replay.
+    pub(super) fn forget_deleted_logs(&mut self, disk: &DynDisk) {
+        self.unreplayed.retain(|folder| !disk.list(folder).is_err_and(|error| error.kind == ErrorKind::NotFound));
     }
 
     fn is_usable(&self) -> bool {
@@ -168,7 +173,7 @@ impl Writer {
         for at in files {
             match is_synced {
                 true => self.files[at] = File::default(),
-                false => self.files[at].state = State::Full,
+                false => (self.files[at].state, self.is_retirement_requested) = (State::Full, true),
             }
         }
     }

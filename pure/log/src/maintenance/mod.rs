@@ -72,7 +72,7 @@ impl Log {
         }
         let idle = !self.open_files.has_grown(self.end);
         self.open_files.tick(now.at, self.end);
-        if !idle {
+        if self.synced_offset() < self.end {
             self.check_marker()?;
         }
         let dir = Self::partition_dir(&self.disk, &self.identity);

@@ -82,12 +82,12 @@ impl SyncJob {
     }
 
     fn sync(&mut self) -> Result<(), DiskError> {
-        // Without a marker, such as on a full disk, the log keeps syncing its own segment.
-        self.markers.new.take_if(|marker| marker.create(&self.disk).is_err());
         for file in &self.files {
             file.sync()?;
         }
         self.disk.sync_files(&self.paths)?;
+        // Without a marker, such as on a full disk, the log keeps syncing its own segment.
+        self.markers.new.take_if(|marker| marker.create(&self.disk).is_err());
         self.markers.old.iter().try_for_each(|marker| self.disk.remove(&marker.path()))?;
         self.directories.iter().try_for_each(|directory| self.disk.sync_folder(directory))
     }

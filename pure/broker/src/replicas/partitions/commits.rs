@@ -73,7 +73,8 @@ impl Replicas {
     ) {
         let Queue { receipts, is_failing, .. } = &mut self.work.commits.0[directory];
         for (partition, receipt) in receipts.drain(..) {
-            if let Some(replica) = self.table.replica(partition) {
+            if let Some((replica, _)) = self.table.replica_with_directory(partition).filter(|(_, at)| *at == directory)
+            {
                 replica.journal_done(result.is_ok().then_some(receipt));
                 self.work.touched.push(partition);
             }

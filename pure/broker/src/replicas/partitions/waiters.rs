@@ -44,8 +44,9 @@ impl Replicas {
                 self.log_discards(context, *partition);
                 self.note_offline(context, *partition);
             }
-            self.schedule_flush(context, *partition);
+            // A swap needs a moment without a job, and a busy log would start its next sync at once.
             self.step_move(context, *partition);
+            self.schedule_flush(context, *partition);
         }
         // Keeps the capacity, and the partitions that were touched meanwhile.
         touched.clear();

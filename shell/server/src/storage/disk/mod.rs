@@ -280,18 +280,22 @@ impl Disk for LocalDisk {
         self.checked("sync", path, |full| File::open(full)?.sync_all())
     }
 
-    fn sync_files(&self, paths: &[String]) -> DiskResult<()> {
-        let open = |path: &String| match self.open(path, Open::Read) {
-            Err(error) if error.kind == ErrorKind::NotFound => None,
-            opened => Some(opened),
-        };
-        for paths in paths.chunks(SYNCED_AT_ONCE_MAX) {
-            let files = paths.iter().filter_map(open).collect::<DiskResult<Vec<LocalFile>>>()?;
+    fn sync_files(&self, mut paths: &[String]) -> DiskResult<()> {
+        while !paths.is_empty() {
+            let mut files = Vec::new();
+            while files.len() < SYNCED_AT_ONCE_MAX
+                && let [path, rest @ ..] = paths
+            {
+                match self.open(path, Open::Read) {
+                    Ok(file) => files.push(file),
+                    Err(error) if error.kind == ErrorKind::NotFound => {}
+                    Err(error) if error.kind == ErrorKind::TooManyFiles && !files.is_empty() => break,
+                    Err(error) => return Err(error),
+                }
+                paths = rest;
+            }
             // The disk then writes them together, and the file system commits their metadata once.
-            files
-                .iter()
-                .skip(1)
-                .for_each(|file| platform::start_write_back(file.raw(), &(0..i32::MAX.cast_unsigned().into())));
+            files.iter().skip(1).for_each(|file| platform::start_write_back(file.raw(), &(0..u32::MAX.into())));
             files.iter().try_for_each(DiskFile::sync)?;
         }
         Ok(())
