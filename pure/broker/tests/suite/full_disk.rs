@@ -43,7 +43,8 @@ fn fetch(world: &mut Brokers, connection: ConnId, topic: &str) -> Result<usize, 
 
 fn starts_and_makes_room(is_clean: bool) {
     let disk = MemoryDisk::new(3);
-    disk.set_capacity_bytes(24 << 20);
+    let mut capacity_bytes = 24 << 20;
+    disk.set_capacity_bytes(capacity_bytes);
     let mut world = Brokers::single(disk, 2, &[]);
     let connection = world.connect(1);
     create(&mut world, connection, "kept");
@@ -54,7 +55,12 @@ fn starts_and_makes_room(is_clean: bool) {
     }
     // Running on a full disk must not prevent the next start, however often it is repeated.
     for _ in 0..5 {
+        let free_bytes = |disk: &MemoryDisk| log::Disk::space(disk).expect("the disk works").usable_bytes;
+        let before = free_bytes(&world.disks[0][0]);
         let disk = if is_clean { world.shut_down() } else { world.disks[0][0].clone() };
+        // Something else takes the space of the journal.
+        capacity_bytes -= free_bytes(&disk).saturating_sub(before);
+        disk.set_capacity_bytes(capacity_bytes);
         world = Brokers::single(disk, 2, &[]);
         world.sleep_ms(10_000);
     }

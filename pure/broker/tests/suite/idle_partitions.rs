@@ -183,7 +183,7 @@ fn a_follower_that_drops_the_partition_from_its_session_leaves_the_isr_at_the_ne
 
 #[test]
 fn flush_ms_holds_when_maintenance_takes_several_turns() {
-    let mut brokers = Brokers::start(1, 1, 1, &[]);
+    let mut brokers = Brokers::start(1, 1, 1, &[("log.flush.interval.messages", "9223372036854775807")]);
     let topic = |name: &str| CreatableTopic {
         name: Text::from(name),
         num_partitions: 30,

@@ -20,6 +20,7 @@ mod deletion_protection;
 mod directories;
 mod directory_state;
 mod disclosure;
+mod durability;
 mod errors;
 mod failover;
 mod fetch_memory;

@@ -160,6 +160,18 @@ fn a_rollback_warns_of_archiving_records_and_vltavas_own_configs() {
 }
 
 #[test]
+fn the_journal_of_a_killed_node_blocks_the_rollback_until_it_is_replayed() {
+    let mut world = single_node();
+    world.run("topic create rivers --partitions 1");
+    world.run("produce rivers < synced");
+    world.run("produce rivers < journaled");
+    world.kill_node(0);
+    let back = format!("takeover --back {}", world.file("0.properties"));
+    assert!(report(&world, &back, 1)["to_change"].to_string().contains(".vltava_journal.0 may have acknowledged"));
+    assert_eq!(report(&world, &format!("{back} --apply"), 0)["to_change"], json!([]));
+}
+
+#[test]
 fn dynamic_configs_that_kafka_would_discard_block_the_rollback() {
     let mut world = single_node();
     assert_output(&world, "config alter --broker default num.io.threads=32 log.retention.ms=-1", &["num.io.threads"]);

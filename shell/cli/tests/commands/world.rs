@@ -105,6 +105,10 @@ impl World {
     }
 
     /// Stops a node of `of_files` with SIGTERM.
+    pub fn kill_node(&mut self, node: usize) {
+        self.nodes[node].kill();
+    }
+
     pub fn stop_node(&mut self, node: usize) {
         self.nodes[node].stop(TIMEOUT_MAX).expect("the node stops cleanly");
     }

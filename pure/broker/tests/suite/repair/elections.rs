@@ -628,7 +628,8 @@ fn a_replica_whose_last_leader_epoch_is_ahead_of_the_metadata_says_so() {
 fn a_flipped_leader_epoch_does_not_move_a_checkpointed_change_after_a_power_loss() {
     // The last batch of an epoch takes on the next one, or the first batch the previous one.
     for offset in [24, 25] {
-        let mut cluster = Cluster::start(true, &[]);
+        // Recovery trusts the epochs below the recovery point, and leaves those batches to reads and scrubs.
+        let mut cluster = Cluster::start(true, &[("log.flush.interval.messages", "9223372036854775807")]);
         let leader = cluster.leader();
         cluster.kill(leader);
         cluster.start_all(&[leader]);

@@ -72,8 +72,10 @@ fn segments() -> Vec<Case> {
             f.disks[0].iter().for_each(|disk| disk.set_capacity_bytes(1 << 29));
             f.produce(0, 1)
         }),
-        case("flush.messages=1 log.flush.interval.messages=1", 10..=30, |f| syncs_of_ten_records(f, 0)),
-        case("flush.ms=100 log.flush.interval.ms=100 log.flush.scheduler.interval.ms=100", 10..=30, |f| {
+        // Without it, each record is synced too. `durability` tests the value 1.
+        case("flush.messages=2 log.flush.interval.messages=2", 5..=9, |f| syncs_of_ten_records(f, 0)),
+        // In addition to the writes of the journal.
+        case("flush.ms=100 log.flush.interval.ms=100 log.flush.scheduler.interval.ms=100", 19..=30, |f| {
             syncs_of_ten_records(f, 200)
         }),
         case("log.flush.offset.checkpoint.interval.ms=1000", 1..=1100, |f| {
