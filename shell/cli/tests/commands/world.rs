@@ -104,11 +104,11 @@ impl World {
         Serve::new().config(file).spawn(self.file(&format!("{node}.log"))).expect("the binary starts")
     }
 
-    /// Stops a node of `of_files` with SIGTERM.
     pub fn kill_node(&mut self, node: usize) {
         self.nodes[node].kill();
     }
 
+    /// Stops a node of `of_files` with SIGTERM.
     pub fn stop_node(&mut self, node: usize) {
         self.nodes[node].stop(TIMEOUT_MAX).expect("the node stops cleanly");
     }

@@ -8,7 +8,7 @@ use terminal::error::CliError;
 use terminal::output::name;
 use terminal::session::Session;
 use vltava_client::batches::{Batches, FetchBatches, Header, Invalid, crc_matches};
-use vltava_client::{Bytes, LeaderEpoch, NodeId, Offset, OffsetSpec, TopicId, TopicPartition};
+use vltava_client::{Bytes, ErrorCode, LeaderEpoch, NodeId, Offset, OffsetSpec, TopicId, TopicPartition};
 
 pub struct Leader<'a> {
     session: &'a Session,
@@ -87,21 +87,20 @@ impl<'a> Leader<'a> {
 
     async fn advance(&mut self, offset: Offset) -> Result<(Header, Bytes), CliError> {
         let (node, deadline) = (self.node, Instant::now() + self.session.stall_limit());
-        let damaged = || inconclusive(format!("the log of the leader, broker {node}, is damaged at offset {offset}"));
         loop {
             match Batches::new(&self.fetched).next().map(|batch| batch.map(|(header, _)| header)) {
                 Some(Ok(header)) => {
                     let batch = self.fetched.split_to(header.size_bytes());
                     if header.last_offset() >= offset {
                         let is_intact = crc_matches(&batch) && header.last_offset().0 < i64::MAX;
-                        return if is_intact { Ok((header, batch)) } else { Err(damaged()) };
+                        return if is_intact { Ok((header, batch)) } else { Err(self.damaged(offset)) };
                     }
                 }
                 None | Some(Err(Invalid::Truncated { .. })) if Instant::now() >= deadline => {
                     return Err(inconclusive(format!("the leader, broker {node}, returns nothing at offset {offset}")));
                 }
                 None | Some(Err(Invalid::Truncated { .. })) => self.fetched = self.fetch(offset).await?,
-                Some(Err(_)) => return Err(damaged()),
+                Some(Err(_)) => return Err(self.damaged(offset)),
             }
         }
     }
@@ -114,6 +113,21 @@ impl<'a> Leader<'a> {
             leader_epoch: self.epoch,
             offset,
         };
-        self.session.request(doing, self.session.client.fetch_batches(self.node, request)).await
+        let fetch = async {
+            match self.session.client.fetch_batches(self.node, request).await {
+                // The leader has verified its batch.
+                Err(error)
+                    if matches!(error.code(), Some(ErrorCode::KAFKA_STORAGE_ERROR | ErrorCode::CORRUPT_MESSAGE)) =>
+                {
+                    Ok(None)
+                }
+                fetched => fetched.map(Some),
+            }
+        };
+        self.session.request(doing, fetch).await?.ok_or_else(|| self.damaged(offset))
+    }
+
+    fn damaged(&self, offset: Offset) -> CliError {
+        inconclusive(format!("the log of the leader, broker {}, is damaged at offset {offset}", self.node))
     }
 }

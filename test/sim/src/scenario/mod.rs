@@ -199,6 +199,9 @@ pub(crate) struct Scenario {
     pub sets_flush_messages: bool,
 }
 
+/// Added to a seed, it gives the same scenario with `sets_flush_messages`.
+const KAFKAS_FSYNC_RULE: u64 = 1 << 62;
+
 /// Whether a run has Kafka's rule for fsyncs instead of the default. It takes no draw.
 pub(crate) fn sets_flush_messages(rng: &Rng) -> bool {
     Rng::new(rng.clone().next_u64().rotate_left(29)).one_in(3)
@@ -217,6 +220,7 @@ pub(crate) fn fetch_session_slots(rng: &Rng) -> Option<(&'static str, String)> {
 /// Runs the simulation of a seed, and panics if an invariant is violated.
 #[must_use]
 pub fn run(seed: u64, kind: Option<Kind>, print: bool) -> Outcome {
+    let (seed, has_kafkas_rule) = (seed & !KAFKAS_FSYNC_RULE, seed & KAFKAS_FSYNC_RULE != 0);
     let mut rng = Rng::new(seed);
     let drawn = match rng.below(8) {
         0 => Kind::Calm,
@@ -240,7 +244,7 @@ pub fn run(seed: u64, kind: Option<Kind>, print: bool) -> Outcome {
     })));
     let hosts = vec![Sim::host(0)];
     // Kafka does not replay the journal.
-    let sets_flush_messages = kind == Kind::Kafka || sets_flush_messages(&rng);
+    let sets_flush_messages = has_kafkas_rule || kind == Kind::Kafka || sets_flush_messages(&rng);
     let (topics, fleeting) = Default::default();
     let mut scenario = Scenario { kind, mix, rng, oracle, topics, fleeting, hosts, sets_flush_messages };
     if kind == Kind::Tiered {

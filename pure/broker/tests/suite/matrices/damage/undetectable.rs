@@ -1,4 +1,4 @@
-//! The damage that a single node cannot detect at startup: that takes another replica or a scrubber.
+//! The damage that a single node detects neither at startup nor in a read: that takes another replica or a scrubber.
 //!
 //! The list is exact. A listed case that does not exist, or has any other outcome, fails.
 
@@ -14,38 +14,9 @@ struct Entry {
 }
 
 const BOTH: &[&str] = &["clean", "killed"];
-const FLIPS: &[&str] = &["flip-middle", "flip-last"];
 
 const LIST: &[Entry] = &[
-    // A flipped bit inside a batch of a closed segment, which startup does not read. Clients reject the batch by its CRC.
-    Entry {
-        stops: BOTH,
-        targets: &["orders-0/first.log", "orders-0/middle.log", "table-0/first.log"],
-        damages: FLIPS,
-        class: Class::CorruptBatch,
-    },
-    Entry { stops: BOTH, targets: &["table-0/middle.log"], damages: &["flip-last"], class: Class::CorruptBatch },
-    Entry {
-        stops: &["clean"],
-        targets: &["events-0/first.log", "events-0/middle.log"],
-        damages: FLIPS,
-        class: Class::CorruptBatch,
-    },
-    // After a clean shutdown, startup reads only the headers of the active segment.
-    Entry {
-        stops: &["clean"],
-        targets: &["events-0/last.log", "orders-0/last.log"],
-        damages: FLIPS,
-        class: Class::CorruptBatch,
-    },
-    Entry { stops: &["clean"], targets: &["table-0/last.log"], damages: &["flip-last"], class: Class::CorruptBatch },
     // A flipped bit in a base offset, which no CRC covers.
-    Entry {
-        stops: BOTH,
-        targets: &["table-0/middle.log", "table-0/last.log"],
-        damages: &["flip-middle"],
-        class: Class::LostRecords,
-    },
     Entry { stops: &["killed"], targets: &["orders-0/last.log"], damages: &["flip-7"], class: Class::Stalled },
     // All files of the first segment. Retention may have removed them after the last checkpoint.
     Entry {
