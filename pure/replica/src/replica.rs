@@ -109,7 +109,8 @@ pub struct Replica {
     pub(crate) ticked_end: Offset,
     pub(crate) journaling: Journaling,
     /// When an append last failed on a full disk, unless one has succeeded since. The ISR should continue without it.
-    pub(crate) full_at: Option<Instant>,
+    /// Boxed, because most replicas never have one.
+    pub(crate) full_at: Option<Box<Instant>>,
     /// It has led or fetched since it was opened.
     pub(crate) has_served: bool,
     pub(crate) completeness: Completeness,
@@ -192,7 +193,7 @@ impl Replica {
     pub(crate) fn track_disk_full<T>(&mut self, now: Instant, appended: &Result<T, Error>) {
         match appended {
             Ok(_) => self.full_at = None,
-            Err(Error::Full(_)) => self.full_at = Some(now),
+            Err(Error::Full(_)) => self.full_at = Some(Box::new(now)),
             Err(_) => {}
         }
     }
@@ -201,16 +202,16 @@ impl Replica {
     pub fn is_full(&mut self, now: Instant) -> bool {
         types::mark!(
             "follower-no-longer-full",
-            !self.is_leader() && self.full_at.is_some_and(|at| now.ms_since(at) >= FULL_MS)
+            !self.is_leader() && self.full_at.is_some() && !self.was_full_recently(now)
         );
-        self.full_at = self.full_at.filter(|at| now.ms_since(*at) < FULL_MS);
+        self.full_at.take_if(|at| now.ms_since(**at) >= FULL_MS);
         self.full_at.is_some()
     }
 
     /// As `is_full`, for health checks: changes nothing.
     #[must_use]
     pub fn was_full_recently(&self, now: Instant) -> bool {
-        self.full_at.is_some_and(|at| now.ms_since(at) < FULL_MS)
+        self.full_at.as_deref().is_some_and(|at| now.ms_since(*at) < FULL_MS)
     }
 
     /// Why the partition is offline, if it is.

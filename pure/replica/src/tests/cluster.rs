@@ -891,7 +891,7 @@ fn a_full_leader_goes_offline_if_the_controller_does_not_let_it_leave_the_isr() 
     }
     let now = fixture.now().at;
     let leader = fixture.node(1);
-    leader.full_at = Some(now);
+    leader.full_at = Some(Box::new(now));
     let handover = leader.isr_proposal(now, 30_000, |_| Some(NODE_2.broker_epoch)).unwrap();
     assert_eq!(handover.isr.iter().map(|(id, _)| id.0).collect::<Vec<_>>(), [2]);
     leader.proposal_invalid(&IsrProposal { isr: vec![(NodeId(1), BrokerEpoch::NONE)], ..handover.clone() });
