@@ -49,6 +49,12 @@ pub fn reopen_for_durable_writes(file: &File) -> Option<File> {
     File::options().write(true).custom_flags(libc::O_DIRECT | libc::O_DSYNC).open(path).ok()
 }
 
+/// Keeps reads from updating the access time, which `relatime` does after every write. Only the file's owner may, and others lose
+/// nothing but speed.
+pub fn skip_access_times(file: &File) {
+    let _ = rustix::fs::fcntl_setfl(file, rustix::fs::OFlags::NOATIME);
+}
+
 /// Reserves space up to `length` without changing the file's length.
 pub fn reserve(file: &File, length: u64) -> io::Result<()> {
     match fallocate(file, FallocateFlags::KEEP_SIZE, 0, length) {

@@ -29,6 +29,9 @@ pub fn reopen_for_durable_writes(_file: &File) -> Option<File> {
     None
 }
 
+/// Only a mount option can do that here.
+pub fn skip_access_times(_file: &File) {}
+
 /// `await_write_back` does all the work here.
 pub fn start_write_back(_file: &File, _range: &Range<u64>) {}
 

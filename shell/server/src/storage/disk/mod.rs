@@ -223,7 +223,7 @@ impl Disk for LocalDisk {
         let may_open = how == Open::Read || self.is_preferred || descriptors::has_room();
         let file = self.on("open", path, |full| match may_open {
             true if how == Open::Read => options.open(full),
-            true => self.inner.root.check().and_then(|()| options.open(full)),
+            true => self.inner.root.check().and_then(|()| options.open(full)).inspect(platform::skip_access_times),
             false => Err(Errno::MFILE.into()),
         })?;
         Ok(LocalFile::new(
