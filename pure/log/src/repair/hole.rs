@@ -84,10 +84,11 @@ impl Hole {
         let is_raised = before_anchor.is_some();
         let records = before_anchor.or_else(|| self.without_removed_head(&salvaged.records, survey));
         let records = records.unwrap_or_else(|| salvaged.records.clone());
+        let is_lowered = self.shows_lowered_anchor(salvaged, survey);
         let (mut after, mut is_complete, mut spoils_rest) = (first, true, false);
         for batch in Batches::new(&records) {
             let (header, batch) = batch.ok()?;
-            let fits = header.base_offset >= after && header.next_offset() <= self.offsets.end;
+            let fits = header.base_offset >= after && (header.next_offset() <= self.offsets.end || is_lowered);
             if !fits || !self.is_own(&header, proof, survey) || !record::crc_matches(batch) {
                 return None;
             }
@@ -97,7 +98,11 @@ impl Hole {
         }
         let (bytes, is_whole) = (records.len(), salvaged.is_whole);
         let offer = Offer { offsets: first..after, bytes, is_complete, is_whole, spoils_rest };
-        let to = if is_raised { is_complete.then_some(after) } else { self.filled_to(&offer, survey) };
+        let to = if is_raised || is_lowered {
+            is_complete.then_some(after.min(self.offsets.end))
+        } else {
+            self.filled_to(&offer, survey)
+        };
         let to = to.filter(|_| offer.bytes > 0)?;
         types::mark!("source-shows-raised-anchor", is_raised);
         types::mark!("hole-filled-without-anchor", salvaged.anchor.is_none());
@@ -179,6 +184,16 @@ impl Hole {
         let next = Header::parse(salvaged.records.get(self.bytes.len()..)?).ok()?;
         ((next.leader_epoch, next.crc) == (anchor.epoch, anchor.crc))
             .then(|| salvaged.records.slice(..self.bytes.len()))
+    }
+
+    /// Whether the source's batches fill the damaged bytes, and the last of them has the anchor's offset. The anchor's base offset was
+    /// then lowered here. Once the bytes are replaced, a survey rejects the anchor.
+    fn shows_lowered_anchor(&self, salvaged: &Salvaged, survey: &Survey) -> bool {
+        let last = Batches::new(&salvaged.records).flatten().last();
+        !self.is_at_end
+            && !survey.may_have_gaps()
+            && salvaged.records.len() == self.bytes.len()
+            && last.is_some_and(|(it, _)| (it.base_offset.next()..it.next_offset()).contains(&self.offsets.end))
     }
 
     /// An earlier repair may have cut deleted batches off the segment's head, which the source still has. So this takes the last
