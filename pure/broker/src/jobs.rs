@@ -31,6 +31,7 @@ impl Job {
             Job::Log(job) => JobDone::Log(job.run()),
             Job::Commit(job) => JobDone::Committed(job.run()),
             Job::Retire(job) => JobDone::Retired(job.run()),
+            Job::SyncHistories(job) => JobDone::HistoriesSynced(job.run()),
             Job::Compact(step) => JobDone::Compacted(step.compaction.step(step.bytes_max)),
             Job::Warm(ranges) => JobDone::Warmed(ranges.into_iter().map(FileRange::load).collect()),
             Job::Read(ranges) => JobDone::Read(read_ranges(&ranges)),

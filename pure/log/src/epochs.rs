@@ -163,12 +163,6 @@ impl Epochs {
         Epochs::from_entries(entries)
     }
 
-    /// These epochs below `offset`, and the `later` ones from there on.
-    pub(crate) fn spliced(&self, offset: Offset, later: &Epochs) -> Epochs {
-        let earlier = self.entries.iter().filter(|(_, start)| *start < offset);
-        Epochs::from_entries(earlier.chain(later.entries.iter().filter(|(_, start)| *start >= offset)).copied())
-    }
-
     pub(crate) fn clear(&mut self) {
         self.entries.clear();
     }

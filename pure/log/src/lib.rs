@@ -7,9 +7,9 @@
 //! | Layer | Modules |
 //! |---|---|
 //! | Basic types | `names`, `on_demand`, `disk`, `error`, `checkpoint`, `config`, `digest`, `epochs`, `range` |
-//! | Files and their formats | `journal`, `producers`, `segment`, `chunk`, `kafka` |
+//! | Files and their formats | `journal`, `epoch_history/file`, `producers`, `segment`, `chunk`, `kafka` |
 //! | The state of a log | `state`, `log` |
-//! | Operations, mostly as methods of `Log` | `read`, `arrivals`, `discard`, `write`, `remote`, `verify`, `cleaner` |
+//! | Operations, mostly as methods of `Log` | `read`, `arrivals`, `epoch_history`, `discard`, `write`, `remote`, `verify`, `cleaner` |
 //! | Background work | `job`, `maintenance` |
 //! | Opening a log | `recovery`, `repair` |
 
@@ -21,6 +21,7 @@ mod config;
 mod digest;
 mod discard;
 mod disk;
+pub mod epoch_history;
 mod epochs;
 mod error;
 mod job;

@@ -5,6 +5,9 @@
 //! absent voter has too. So until it has caught up with a leader, its vote counts only in an election from which no voter is absent.
 //! A cluster that is restored from copies of different ages therefore still elects its best log.
 //!
+//! Its replicas leave the ISR and the ELR, like those on a new disk, but their logs still take part in comparisons. Elections also
+//! distrust a node whose directories are from different runs, or from a clean shutdown before its last run.
+//!
 //! Responses to Vote and Fetch carry a progress report: the responder's log end, whether it is an older copy, and what it remembers.
 //! Kafka and earlier releases send none, and their votes always count.
 

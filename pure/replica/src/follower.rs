@@ -112,13 +112,13 @@ impl Replica {
         })
     }
 
-    /// Whether the next fetch must wait for a sync of the appended records.
+    /// Whether the next fetch must wait for a sync of the appended records or of the epoch history.
     #[must_use]
     pub fn owes_sync(&self) -> bool {
         match (&self.log, &self.role) {
             (Ok(log), Role::Follower(Following { leader: Some(_), .. })) => {
                 let is_required = log.config().flush_messages == Some(1) || log.synced_offset() < self.required_sync;
-                is_required && log.synced_offset() < log.end_offset()
+                is_required && log.synced_offset() < log.end_offset() || log.awaits_history()
             }
             (Ok(_) | Err(_), Role::Follower(_) | Role::Leader(_)) => false,
         }
@@ -133,7 +133,7 @@ impl Replica {
     }
 
     /// Whether the leader continues this log, as it was loaded, with an earlier epoch than that of its last batch. The leader has
-    /// verified its own batch or has just written it (F17), so the epoch in this log is damaged (F20). The divergence check misses
+    /// verified its own batch or has just written it (F17), so the epoch in this log, which had no epoch history, is damaged. The divergence check misses
     /// that if the partition has had the wrong epoch, and no fetch could ever succeed.
     #[must_use]
     pub fn is_contradicted(&self, fetched: &[u8]) -> bool {

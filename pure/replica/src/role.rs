@@ -70,6 +70,9 @@ impl Replica {
                 self.waiters.change();
             }
         }
+        if let Ok(log) = &mut self.log {
+            log.set_replicated(leadership.replicas.len() > 1);
+        }
         let has_eligible = !elr.is_empty() && !self.has_too_few_in_sync();
         if let Role::Leader(leading) = &mut self.role {
             leading.has_eligible = has_eligible;
@@ -93,6 +96,7 @@ impl Replica {
         self.set_unclean_epoch(following.unclean_epoch);
         if let Ok(log) = &mut self.log {
             log.set_follows(true);
+            log.set_replicated(true);
             if has_other_leader {
                 // An unfinished copy may have values whose tombstones its source still had, and the new leader has removed.
                 log.set_purged_offset(log.purged_offset().min(log.end_offset()));

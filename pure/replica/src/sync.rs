@@ -5,8 +5,9 @@
 
 use crate::Replica;
 use crate::role::Role;
+use log::epoch_history::Unsynced;
 use log::journal::{Entry, Journal};
-use log::{Job, JobDone, Log, Receipt, SyncJob, Synced};
+use log::{DiskResult, Job, JobDone, Log, Receipt, SyncJob, Synced};
 use types::{Instant, Now};
 
 /// How a replica stands with the journal.
@@ -47,6 +48,26 @@ impl Replica {
             (Err(_), _) => {}
         }
         self.advance();
+    }
+
+    /// See [`Log::prepare_append`]. True unless this is the leader.
+    pub fn prepare_append(&mut self) -> bool {
+        let (epoch, is_leader) = (self.leader_epoch, self.is_leader());
+        self.log.as_mut().ok().filter(|_| is_leader).is_none_or(|log| log.prepare_append(epoch))
+    }
+
+    /// See [`Log::prepare_fetched`].
+    pub fn prepare_fetched(&mut self, records: &[u8]) -> bool {
+        self.log.as_mut().ok().is_none_or(|log| log.prepare_fetched(records, self.leader_epoch))
+    }
+
+    /// See [`Log::take_unsynced_history`].
+    pub fn take_unsynced_history(&mut self) -> Option<Unsynced> {
+        self.log.as_mut().ok()?.take_unsynced_history()
+    }
+
+    pub fn history_synced(&mut self, history: &Unsynced, result: &DiskResult<()>) {
+        self.log.iter_mut().for_each(|log| log.history_synced(history, result));
     }
 
     /// Whether the default rule wants more records to be durable now.

@@ -12,6 +12,7 @@ mod consumer_groups;
 mod coordinator_records;
 mod csv;
 mod damage;
+mod epoch_history;
 mod journal;
 mod legacy_messages;
 mod local_copy;
@@ -61,6 +62,7 @@ impl Tally {
             unread::run(&mut Rng::new(case));
             journal::run(&mut Rng::new(case));
             block_digests::run(&mut Rng::new(case));
+            epoch_history::run(&mut Rng::new(case));
             manifests::run(&mut Rng::new(case));
             cidr::run(&mut Rng::new(case));
             conditions::run(&mut Rng::new(case));

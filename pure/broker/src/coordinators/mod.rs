@@ -14,7 +14,7 @@ use crate::interface::metrics::HealthIssue;
 use crate::interface::operation::{Outcome, ShardOp};
 use crate::replicas::Replicas;
 use bytes::Bytes;
-use metadata::names::{CONSUMER_OFFSETS, SHARE_GROUP_STATE};
+use metadata::names::{CONSUMER_OFFSETS, SHARE_GROUP_STATE, TRANSACTION_STATE};
 use share_state::ShareState;
 use types::{ErrorCode, TopicPartition};
 
@@ -59,6 +59,19 @@ impl Coordinators {
                 self.transactions.host.was_read(context, replicas, partition, read);
                 self.transactions.begin_marking(context, replicas);
             }
+        }
+    }
+
+    /// Activates the coordinator of a partition, if it has only waited for its replica to be ready for appends.
+    pub fn resume_loading(&mut self, context: &mut Context, replicas: &mut Replicas, partition: TopicPartition) {
+        match context.image.topic(partition.topic).map(|topic| &*topic.name) {
+            Some(CONSUMER_OFFSETS) => self.groups.host.load(context, replicas, partition),
+            Some(SHARE_GROUP_STATE) => self.share_state.host.load(context, replicas, partition),
+            Some(TRANSACTION_STATE) => {
+                self.transactions.host.load(context, replicas, partition);
+                self.transactions.begin_marking(context, replicas);
+            }
+            Some(_) | None => {}
         }
     }
 

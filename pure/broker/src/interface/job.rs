@@ -6,6 +6,7 @@ use crate::interface::repair::{RepairDone, RepairJob};
 use crate::interface::schemas;
 use crate::log_dir::Checkpoint;
 use bytes::Bytes;
+use log::epoch_history::SyncHistories;
 use log::journal::{Commit, Committed, Journal, Retire};
 use log::{
     CleanProgress, Compaction, DiskError, DynDisk, DynFile, Evidence, FileRange, Log, Recovery, Report, SyncJob, Synced,
@@ -29,6 +30,8 @@ pub enum Job {
     Commit(Commit),
     /// Syncs segments, so that the journal can drop their entries.
     Retire(Retire),
+    /// Makes the new epoch histories of several logs durable.
+    SyncHistories(SyncHistories),
     /// Continues a throttled compaction.
     Compact(CompactionStep),
     /// Loads ranges into the page cache, and verifies those that may have come from the disk.
@@ -149,6 +152,7 @@ pub enum JobDone {
     Log(log::JobDone),
     Committed(Committed),
     Retired(Result<(), DiskError>),
+    HistoriesSynced(Vec<Result<(), DiskError>>),
     /// With the bytes that the step has read and written.
     Compacted((CleanProgress, u64)),
     Warmed(Vec<log::Loaded>),
@@ -188,6 +192,9 @@ pub(crate) enum JobFor {
         directory: usize,
     },
     Journal {
+        directory: usize,
+    },
+    Histories {
         directory: usize,
     },
     Remote {
@@ -233,6 +240,7 @@ impl std::fmt::Debug for JobDone {
             JobDone::Log(_) => "log",
             JobDone::Committed(_) => "committed",
             JobDone::Retired(_) => "retired",
+            JobDone::HistoriesSynced(_) => "histories synced",
             JobDone::Compacted(_) => "compacted",
             JobDone::Warmed(_) => "warmed",
             JobDone::Read(_) => "read",
@@ -258,6 +266,7 @@ impl Job {
             Job::Log(job) => job.name(),
             Job::Commit(_) => "commit",
             Job::Retire(_) => "retire",
+            Job::SyncHistories(_) => "sync histories",
             Job::Compact(_) => "compact",
             Job::Warm(_) => "warm",
             Job::Read(_) => "read",
@@ -290,6 +299,7 @@ impl Job {
             Job::Log(log::Job::Sync(_) | log::Job::Remove(_) | log::Job::Clean(_))
             | Job::Commit(_)
             | Job::Retire(_)
+            | Job::SyncHistories(_)
             | Job::Compact(_)
             | Job::RemoveFolder { .. }
             | Job::Swap(_)
@@ -318,6 +328,7 @@ impl Job {
             Job::Backup(_) => JobClass::Remote(remote::JobClass::Backup),
             Job::Log(log::Job::Sync(_) | log::Job::Remove(_))
             | Job::Retire(_)
+            | Job::SyncHistories(_)
             | Job::Recover(_)
             | Job::LoadSnapshot(_)
             | Job::Warm(_)
@@ -339,6 +350,7 @@ impl Job {
             Job::Log(job) => job.disk(),
             Job::Commit(job) => job.disk(),
             Job::Retire(job) => job.disk(),
+            Job::SyncHistories(job) => &job.disk,
             Job::Compact(step) => step.compaction.disk(),
             Job::Repair(job) => job.disk()?,
             Job::Swap(swap) => &swap.to,

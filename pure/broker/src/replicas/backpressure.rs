@@ -11,7 +11,7 @@
 //! - With `acks=all`, a follower's slow disk delays the partition until its broker is demoted or leaves the ISR.
 //! - An `acks=0` producer that disconnects can lose the records that it sent behind a delayed request.
 //! - Files with less than 64 KiB of dirty data are not counted.
-//! - A shard itself creates and renames files, and fsyncs when a follower truncates, so a hung disk can block it.
+//! - A shard itself creates and renames files, and fsyncs when a follower truncates or a job has failed to, so a hung disk can block it.
 //! - Metadata commits need an fsync. `metadata.log.dir` on its own disk keeps them fast.
 
 use crate::context::{Context, Deadline};

@@ -287,7 +287,6 @@ impl Replicas {
                 if let Some((repair, state)) = repair.as_ref().zip(context.image.partition(partition)) {
                     repair.note_rebuild(state, &mut log);
                 }
-                self.repairs.epoch_checks.add(partition, log.take_unconfirmed_batches());
                 let mut replica = open_replica(context, log, stored.high_watermark);
                 // The row may be older than its return to the ISR.
                 let has_caught_up = context.image.partition(partition).is_some_and(|it| it.counts_on(context.node.id));

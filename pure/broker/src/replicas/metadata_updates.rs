@@ -252,7 +252,6 @@ impl Replicas {
             self.repairs.reconsider(partition);
         }
         self.repairs.reports.reconsider_scrub(partition, state.is_reassigning());
-        self.repairs.epoch_checks.reconsider(partition);
         if must_catch_up {
             replica.set_unclean_epoch(state.unclean_epoch);
             replica.await_leadership();
@@ -302,8 +301,10 @@ impl Replicas {
     /// A coordinator runs on the leader of its partition.
     fn coordinate(&mut self, context: &mut Context, partition: TopicPartition, led: bool, leads: bool) {
         let name = context.image.topic(partition.topic).map(|topic| &*topic.name);
-        if led != leads && name.is_some_and(names::is_internal) {
-            self.events.push(Event::Coordinates { partition, leads });
+        if name.is_some_and(names::is_internal) {
+            // A coordinator's appends cannot be held.
+            self.prepare_append(context, partition);
+            self.events.extend((led != leads).then_some(Event::Coordinates { partition, leads }));
         }
     }
 }

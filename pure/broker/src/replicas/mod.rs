@@ -106,6 +106,8 @@ pub(crate) enum Event {
     Follows { partition: TopicPartition, leader: Option<NodeId> },
     /// A follower may fetch again: it has synced what it must acknowledge, or its disk is no longer congested.
     MayFetch(TopicPartition),
+    /// A leader that has waited for its epoch history should call `prepare_append` again.
+    MayAppend(TopicPartition),
     /// This shard gained or lost the leadership of an internal topic's partition.
     Coordinates { partition: TopicPartition, leads: bool },
     /// A marker ended a producer's transaction in a partition of `__consumer_offsets`.

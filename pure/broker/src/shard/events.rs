@@ -23,6 +23,9 @@ impl Shard {
                     self.replication.stop_following(partition, None)
                 }
                 replicas::Event::MayFetch(partition) => self.replication.resume_follower(&mut self.replicas, partition),
+                replicas::Event::MayAppend(partition) => {
+                    self.coordinators.resume_loading(&mut self.context, &mut self.replicas, partition)
+                }
                 replicas::Event::Coordinates { partition, leads } => {
                     self.coordinators.lead(&mut self.context, &mut self.replicas, partition, leads)
                 }

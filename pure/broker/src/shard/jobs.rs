@@ -45,6 +45,9 @@ impl Shard {
                     self.replicas.disk_failed(&mut self.context, directory, &error.message);
                 }
             }
+            (JobFor::Histories { directory }, JobDone::HistoriesSynced(results)) => {
+                self.replicas.histories_synced(directory, &results)
+            }
             (JobFor::Warm { waiter }, JobDone::Warmed(result)) => {
                 self.replicas.warmed(&mut self.context, waiter, result)
             }

@@ -300,6 +300,7 @@ impl Shard {
             let routed = self.route_group_effects() | self.route_share_events() | self.route_share_state_events();
             self.replicas.start_commits(&mut self.context);
             self.drive_replication();
+            self.replicas.start_history_syncs(&mut self.context);
             self.prefetch_producer_ids();
             self.drive_checkpoints();
             let has_events = self.replicas.has_events()

@@ -146,6 +146,7 @@ impl Shard {
             return;
         }
         self.replicas.expire_validations(&mut self.context);
+        self.replicas.release_all_for_epochs(&mut self.context);
         self.replicas.release_delayed(&mut self.context);
         self.membership.close(&mut self.context);
         self.route_membership_events();

@@ -52,6 +52,7 @@ impl Log {
         self.forget_arrivals_from(self.end);
         self.high_watermark = self.high_watermark.min(self.end);
         if self.epochs.truncate_end(self.end) {
+            self.outdate_history();
             self.shrink_epochs()?;
         }
         self.reload_producers()
@@ -93,6 +94,7 @@ impl Log {
         if self.disk.exists(&self.identity.folder) {
             self.remove_segments(&removed, permit)?;
             self.limit_quarantine();
+            self.remove_history()?;
             self.mark_remote_start(None)?;
             self.disk.remove(&names::path(&self.identity.folder, snapshot, names::SNAPSHOT))?;
             self.disk.sync_folder(&self.identity.folder)?;

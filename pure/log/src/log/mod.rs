@@ -8,10 +8,10 @@ pub(crate) mod snapshot_files;
 use crate::config::Config;
 use crate::disk::dyn_disk::{DynDisk, DynFile};
 use crate::disk::{Disk, Open};
+use crate::epoch_history::History;
 use crate::epochs::{Epochs, KnownEpochs};
 use crate::error::{Error, FilePath};
 use crate::producers::{Admission, Producer, Producers};
-use crate::segment::fingerprints::Anchor;
 use crate::segment::{PartitionDir, Segment};
 use crate::state::arrivals::ArrivalState;
 use crate::state::cleaning::Cleaning;
@@ -71,8 +71,7 @@ pub struct Log {
     pub(crate) epochs: Epochs,
     /// From here on, `epochs` was built from the batches. Before, it may be from a checkpoint that nothing has verified.
     pub(crate) own_epochs_from: Offset,
-    /// See `take_unconfirmed_batches`.
-    pub(crate) unconfirmed_batches: Box<[Anchor]>,
+    pub(crate) history: Option<Box<History>>,
     /// Allocated on first use, because most logs have no late records.
     pub(crate) arrivals: Option<Box<ArrivalState>>,
     pub(crate) producers: Producers,
@@ -104,7 +103,7 @@ impl Log {
             tail: TailCache::default(),
             epochs: Epochs::default(),
             own_epochs_from: Offset::ZERO,
-            unconfirmed_batches: Box::default(),
+            history: None,
             arrivals: None,
             producers: Producers::default(),
             producer_schedule: ProducerSchedule::new(now.at),

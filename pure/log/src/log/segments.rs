@@ -1,11 +1,10 @@
 //! What concerns all segments of a log: their list, their fingerprints, their damaged offsets and the gaps between them.
 
 use crate::disk::Open;
-use crate::epochs::Epochs;
 use crate::error::Error;
 use crate::log::Log;
 use crate::segment::fingerprints::Head;
-use crate::segment::list::{Listed, SegmentList, UNSYNCED_EPOCHS_MAX, UnsyncedEpochs};
+use crate::segment::list::{Listed, SegmentList};
 use crate::segment::{Segment, gaps};
 use std::ops::Range;
 use types::{ErrorCode, Offset, Timestamp};
@@ -15,11 +14,7 @@ impl Log {
     #[must_use]
     pub fn segment_list(&self) -> SegmentList {
         let count = if self.end == Offset::ZERO { 0 } else { self.segments.len() };
-        let recent = &self.epochs.entries()[self.epochs.entries().len().saturating_sub(UNSYNCED_EPOCHS_MAX)..];
-        let unsynced = self.synced_offset()..self.end;
-        let epochs = Epochs::from_entries(recent.iter().copied().filter(|(_, start)| unsynced.contains(start)));
-        let high_watermark = epochs.latest().map_or(Offset::ZERO, |_| self.high_watermark);
-        SegmentList((0..count).map(|at| self.listed(at)).collect(), UnsyncedEpochs { epochs, high_watermark })
+        SegmentList((0..count).map(|at| self.listed(at)).collect())
     }
 
     /// As `segment_list`, for a log that has failed. The next recovery inspects the segment that `error` names.

@@ -164,6 +164,7 @@ impl Log {
     /// Writes the state that a clean shutdown must leave on disk. Only arrivals are synced: see `Disk::boot_id`.
     pub fn stop(&mut self) -> Result<(), Error> {
         self.remove_marker_if_synced()?;
+        self.sync_history()?;
         self.active().note_time();
         self.write_indexes()?;
         match self.unwritten_arrivals().map(|arrivals| arrivals.write(&self.disk)) {

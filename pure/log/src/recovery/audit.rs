@@ -6,12 +6,12 @@ use crate::disk::{Disk, DiskFile, Open};
 use crate::epochs::{Epochs, KnownEpochs};
 use crate::error::Error;
 use crate::names;
+use crate::recovery::Recovery;
 use crate::recovery::cases::{Certainty, DigestFact, Fact, Verdict};
 use crate::recovery::summary::{Evidence, Summary};
-use crate::recovery::{Recovery, Trust};
 use crate::segment::fingerprints::Fingerprint;
 use crate::segment::leftovers::{self, Contents};
-use crate::segment::list::{Digest, Listed, SegmentList, UnsyncedEpochs};
+use crate::segment::list::{Digest, Listed, SegmentList};
 use crate::segment::{PartitionDir, rewritten};
 use record::Header;
 use std::collections::{BTreeMap, BTreeSet};
@@ -259,22 +259,6 @@ impl Audit {
             })
         };
         move |base| self.list.get(base).filter(is_binding).map(|listed| listed.digest).unwrap_or_default()
-    }
-
-    /// The epochs that the summary confirms, and the offset below which the batches must match them. After a power loss, the list
-    /// completes an outdated `leader-epoch-checkpoint`, whose content is `stored`.
-    pub(crate) fn confirmed_epochs(&self, trust: Trust, stored: &Epochs) -> Option<(Epochs, Offset)> {
-        let summary = self.summary()?;
-        if summary.confirms(stored) {
-            return Some((stored.clone(), summary.end));
-        }
-        let UnsyncedEpochs { epochs, high_watermark } = &self.list.1;
-        let (_, first) = epochs.entries().first().filter(|_| trust == Trust::PowerLost)?;
-        let restored = Some(stored.spliced(*first, epochs)).filter(|restored| summary.confirms(restored))?;
-        // A truncation fsyncs the file, so an entry that the list lacks was added after the summary.
-        let is_newer = stored.without(&restored).next().is_some();
-        // A truncation since the summary may have removed any epoch that had no committed record.
-        (!is_newer).then(|| (restored.spliced(high_watermark.next(), stored), *high_watermark))
     }
 
     pub(crate) fn accepts_loss(&self) -> bool {

@@ -11,7 +11,7 @@ use crate::arrivals::file::LastWrites;
 use crate::discard::{Permit, Span};
 use crate::disk::dyn_disk::DynFile;
 use crate::disk::{DiskFile, Open};
-use crate::epochs::Epochs;
+use crate::epochs::KnownEpochs;
 use crate::error::Error;
 use crate::kafka;
 use crate::log::{Log, Report};
@@ -35,6 +35,7 @@ pub(crate) struct Loader<'a> {
     audit: &'a Audit,
     dir: PartitionDir<'a>,
     contents: &'a Contents,
+    epochs: &'a KnownEpochs,
     log: &'a mut Log,
     report: &'a mut Report,
     /// The offset after the last batch seen. Behind a gap it is below the current segment's base offset.
@@ -58,15 +59,25 @@ impl<'a> Loader<'a> {
         recovery: &'a Recovery,
         audit: &'a Audit,
         contents: &'a Contents,
+        epochs: &'a KnownEpochs,
         log: &'a mut Log,
         report: &'a mut Report,
     ) -> Loader<'a> {
         let after = contents.segments.first().copied().unwrap_or(recovery.start_offset);
-        Loader { recovery, audit, dir: recovery.partition_dir(), contents, log, report, after, behind_gap: None }
+        Loader {
+            recovery,
+            audit,
+            dir: recovery.partition_dir(),
+            contents,
+            epochs,
+            log,
+            report,
+            after,
+            behind_gap: None,
+        }
     }
 
-    /// `epochs` is the leader epoch checkpoint.
-    pub(crate) fn run(mut self, epochs: &Epochs) -> Result<LastWrites, Error> {
+    pub(crate) fn run(mut self) -> Result<LastWrites, Error> {
         let mut last_writes = LastWrites::new();
         self.log.segments.clear();
         self.log.end = self.after;
@@ -74,7 +85,7 @@ impl<'a> Loader<'a> {
         for (at, base) in bases.iter().enumerate() {
             self.log.end = self.log.end.max(*base);
             if !self.audit.exists(*base) {
-                let segment = self.inspect(*base, None, bases.get(at + 1).copied(), epochs)?;
+                let segment = self.inspect(*base, None, bases.get(at + 1).copied())?;
                 self.log.segments.push(segment);
                 continue;
             }
@@ -83,7 +94,7 @@ impl<'a> Loader<'a> {
                 last_writes.extend(current.file.modified().map(|time| (*base, time)));
             }
             let complete = match self.audit.verdict(*base) == Verdict::Suspect {
-                true => self.load_suspect(&mut current, epochs)?,
+                true => self.load_suspect(&mut current)?,
                 false => self.load(&mut current)?,
             };
             if !complete {
@@ -134,10 +145,10 @@ impl<'a> Loader<'a> {
     }
 
     /// Reads a segment completely to find its end. Returns false if the log was truncated there.
-    fn load_suspect(&mut self, current: &mut Current<'_>, epochs: &Epochs) -> Result<bool, Error> {
+    fn load_suspect(&mut self, current: &mut Current<'_>) -> Result<bool, Error> {
         let (base, length, next) = (current.segment.base, current.length, current.later.first().copied());
         self.behind_gap = None;
-        current.segment = self.inspect(base, Some((&current.file, length)), next, epochs)?;
+        current.segment = self.inspect(base, Some((&current.file, length)), next)?;
         self.report.scanned_bytes += u64::from(length);
         match next.is_none() && current.segment.bytes < length {
             true => self.cut(current, None),
@@ -145,19 +156,13 @@ impl<'a> Loader<'a> {
         }
     }
 
-    fn inspect(
-        &mut self,
-        base: Offset,
-        file: Option<(&DynFile, u32)>,
-        next: Option<Offset>,
-        epochs: &Epochs,
-    ) -> Result<Segment, Error> {
+    fn inspect(&mut self, base: Offset, file: Option<(&DynFile, u32)>, next: Option<Offset>) -> Result<Segment, Error> {
         let has_aborted = self.contents.aborted.contains(&base);
         let segment = Segment { has_aborted, ..Segment::new(base, self.recovery.now.wall) };
         let (mut inspection, length) = (Inspection::new(self.dir, self.audit, segment), file.map_or(0, |it| it.1));
         let end = inspection.end(length, next)?;
         match file {
-            Some((file, _)) => inspection.read(file, length, end, epochs, self.log)?,
+            Some((file, _)) => inspection.read(file, length, end, &self.epochs.all, self.log)?,
             None if end.is_none() => return Err(audit::loss(self.dir, base, 0, "the last segment is missing")),
             None => {}
         }
@@ -292,6 +297,10 @@ impl<'a> Loader<'a> {
                 self.behind_gap = self.behind_gap.or(last_gap.filter(returns).map(|it| it.position));
                 return Ok(Some(why));
             }
+            if let Err(why) = self.epochs.check(&found.header) {
+                types::mark!("epoch-history-contradicts-a-batch");
+                return Err(audit::loss(self.dir, segment.base, found.position, &why));
+            }
             let is_gap = found.header.base_offset > expected && (found.position == 0 || found.position > from);
             (expected, self.behind_gap) = (found.header.next_offset(), is_gap.then_some(found.position));
             last_gap = is_gap.then_some(found).or(last_gap);
@@ -303,7 +312,7 @@ impl<'a> Loader<'a> {
                 "epoch-begins-in-compacted-gap",
                 self.recovery.trust == Trust::PowerLost
                     && after < found.header.base_offset
-                    && self.log.epochs.latest().is_some_and(|latest| latest < found.header.leader_epoch)
+                    && self.log.epochs.at(after.plus(-1)).is_some_and(|before| before < found.header.leader_epoch)
             );
             self.log.epochs.observe(found.header.leader_epoch, after, found.header.base_offset);
             (self.log.end, self.after) = (expected, expected);

@@ -12,7 +12,7 @@
 //! A log opens only if it has every record that the checkpoint vouches for (`Audit::required_end`), or knows which of them it
 //! cannot read. Recovery cuts off only what a crash can explain (`Loader::cut`), and quarantines any intact batch among that. An
 //! only replica also cuts off a damaged last batch that is newer than the checkpoint. Where recovery finds a loss, it keeps the evidence, so the
-//! next start finds it too. Indexes are derived, and simply rebuilt. So is the epoch checkpoint, unless a batch may be what is wrong.
+//! next start finds it too. Indexes and the epoch checkpoint are derived, and simply rebuilt.
 //!
 //! # Steps
 //!
@@ -20,7 +20,7 @@
 //! 2. `audit` compares names and sizes with the list, and the tables in `cases` give each segment its verdict.
 //! 3. `loader` finds where each segment ends. It scans only what the verdict and [`Trust`] leave in doubt; `inspection` reads the
 //!    suspect segments completely. Before and after it, `symptoms` looks for losses of the log as a whole.
-//! 4. `leader_epochs` decides whether a batch or the epoch checkpoint is wrong where they differ. `rebuild` checks the indexes
+//! 4. `leader_epochs` looks up the epochs, or checks those of a log without a history. `rebuild` checks the indexes
 //!    against the summary, and `replay` restores the producers.
 //! 5. After a kill, `verify` checks the checksums of the unsynced records while the log already serves.
 //!
@@ -40,11 +40,27 @@
 //! replica is recovered again by [`Recovery::run_despite_damage`], now with segment 80 as `Suspect`. Its inspection finds intact
 //! batches up to offset 110, so the log opens, and only reads of 110 to 119 fail.
 //!
+//! # Outcomes
+//!
+//! After a power loss, or a reboot after a clean shutdown, it scans from the start of the segment that has the last record below the
+//! recovery point. After a kill, which the unchanged boot id reveals, it scans only from the last index entry.
+//!
+//! | Condition | Action |
+//! |---|---|
+//! | Damaged or missing records that the checkpoint does not show as synced, after a power loss | Ends the log there |
+//! | An unlisted segment | Quarantines it, unless it continues the log or is below the log start offset |
+//! | A segment that is missing, differs from the list or is corrupt; a batch that contradicts the epoch history | Fails for a repair. Without another copy, serves the other records. During a live migration, stays offline |
+//! | An only replica that is missing, or lacks synced records at its end | Stays offline |
+//! | Messages in format v0 or v1 with a valid checksum | Stays offline, and leaves the segments unchanged |
+//! | Empty segments and gaps from Kafka's cleaner, unless an index lists the missing records | Keeps them, and marks the gaps |
+//! | A preallocated segment; a padded, missing or contradicted index | Trims or rebuilds it |
+//!
 //! # Limits
 //!
-//! Recovery does not find a flipped bit inside a segment, which takes a scrub, or an older copy of the whole log directory, which
-//! only other nodes can tell. With an outdated list it also misses an older version of a compacted segment, whole batches that were
-//! cut out of one, and the loss of all files of the first segment on every replica. `FAULT_MODEL.md` lists what that can cost.
+//! Recovery does not find a flipped bit inside a segment, which takes a read or a scrub, or an older copy of the whole log directory,
+//! which only other nodes can tell. With an outdated list it also misses an older version of a compacted segment, whole batches that
+//! were cut out of one, an only replica's loss of unsynced records, and the loss of all files of the first segment on every replica.
+//! `FAULT_MODEL.md` lists what that can cost.
 
 pub(crate) mod audit;
 mod cases;
@@ -62,7 +78,8 @@ use crate::config::Config;
 use crate::discard::{Permit, Reason, Span};
 use crate::disk::dyn_disk::DynDisk;
 use crate::disk::{Disk, ErrorKind, Open};
-use crate::epochs::{Epochs, unexpected_epoch};
+use crate::epoch_history::file::Stored;
+use crate::epochs::{Epochs, KnownEpochs};
 use crate::error::Error;
 use crate::log::{Identity, Log, Report};
 use crate::segment::leftovers::{self, Contents};
@@ -74,6 +91,7 @@ use audit::Audit;
 use cases::{Certainty, Verdict};
 use loader::Loader;
 use std::collections::BTreeSet;
+use std::ops::Range;
 use std::sync::Arc;
 use summary::{Evidence, Summary};
 use symptoms::Examination;
@@ -183,17 +201,19 @@ impl Recovery {
         if epochs.is_some() {
             log.durability.epochs_written();
         }
-        let last_writes = self.load_segments(&mut log, &audit, &contents, epochs.as_ref(), &mut report)?;
-        if let Some((wrong, start)) = self.find_wrong_epoch(&mut log, &audit, epochs.as_ref(), epoch)? {
-            let base = log.segments[log.segment_of(start)].base;
-            return Err(audit::loss(dir, base, 0, &unexpected_epoch(start, wrong)));
+        let history = self.load_history(&contents, &audit, epochs.as_ref())?;
+        let stored = history.as_ref().map(|(_, stored)| stored);
+        let last_writes = self.load_segments(&mut log, &audit, &contents, epochs.as_ref(), stored, &mut report)?;
+        if history.is_none() {
+            self.check_epochs(&mut log, &audit, epochs.as_ref(), epoch)?;
         }
         self.settle_offsets(&mut log, &audit, contents.remote_start, &mut report)?;
         let epochs = epochs.unwrap_or_default();
         if audit.is_repairable() {
-            log.examine_epoch_starts(&audit, &epochs)?;
+            log.commit_compacted_offsets(&audit, stored.map_or(Offset::ZERO, |it| it.gap_end))?;
         }
-        log.own_epochs_from = evidence.summary.map_or(log.end, |summary| summary.own_epochs_from.min(log.end));
+        let own_epochs_from = stored.map(|it| it.own_epochs_from).or(evidence.summary.map(|it| it.own_epochs_from));
+        log.own_epochs_from = own_epochs_from.map_or(log.end, |from| from.min(log.end));
         log.limit_quarantine();
         log.check_time_indexes(&audit, &mut report)?;
         self.load_producers(&mut log, &audit, &contents, &mut report)?;
@@ -216,6 +236,7 @@ impl Recovery {
             log.verification = Verification::of(log.synced_offset()..log.end);
         }
         self.write_derived_files(&mut log, &epochs)?;
+        self.adopt_history(&mut log, &contents, history.as_ref())?;
         self.remove_markers(&log, &contents, &mut report)?;
         // A shorter log may be an older copy, which still has the values of the purged tombstones.
         let purged = |it: Summary| if log.end < it.end { it.purged.min(log.end) } else { it.purged };
@@ -252,32 +273,26 @@ impl Recovery {
         Ok(())
     }
 
-    /// Loads the segments and their leader epochs. `stored` is the checkpoint, if it is valid.
+    /// Loads the segments, with the leader epochs of the `history` or else of the `checkpoint`.
     fn load_segments(
         &self,
         log: &mut Log,
         audit: &Audit,
         contents: &Contents,
-        stored: Option<&Epochs>,
+        checkpoint: Option<&Epochs>,
+        history: Option<&Stored>,
         report: &mut Report,
     ) -> Result<LastWrites, Error> {
-        log.epochs = stored.cloned().unwrap_or_default();
-        if self.trust == Trust::PowerLost {
+        let unknown = || KnownEpochs { all: checkpoint.cloned().unwrap_or_default(), offsets: Range::default() };
+        let epochs = history.map_or_else(unknown, Stored::known);
+        log.epochs = epochs.all.clone();
+        if self.trust == Trust::PowerLost && history.is_none() {
             // The epochs of remote records cannot be rebuilt. They were synced before their segments were deleted.
             let local_start = contents.remote_start.and(contents.segments.first().copied());
             log.epochs.mark_unconfirmed(self.recovery_point.max(local_start.unwrap_or_default()));
         }
-        let last_writes = Loader::new(self, audit, contents, log, report).run(stored.unwrap_or(&Epochs::default()))?;
+        let last_writes = Loader::new(self, audit, contents, &epochs, log, report).run()?;
         Examination { recovery: self, audit, contents }.check_loaded(log)?;
-        log.epochs.drop_unconfirmed();
-        if stored.is_none() {
-            log.epochs.clear();
-        }
-        let is_wrong =
-            stored.is_none() || audit.summary().map_or(Ok(false), |summary| log.has_wrong_epochs(&summary))?;
-        if is_wrong {
-            self.take_epochs_from_batches(log, audit, stored.is_some())?;
-        }
         Ok(last_writes)
     }
 

@@ -9,7 +9,7 @@ use crate::epochs::Epochs;
 use crate::log::Log;
 use crate::segment::Segment;
 use crate::segment::fingerprints::Fingerprint;
-use crate::segment::list::{Listed, SegmentList, UnsyncedEpochs};
+use crate::segment::list::{Listed, SegmentList};
 use types::{LeaderEpoch, Offset, Timestamp};
 
 const VERSION: &str = "3";
@@ -130,7 +130,7 @@ impl Summary {
         (active.head.first, active.max_timestamp) = (self.fingerprints[1], self.active_max_timestamp);
         let mut list = Vec::from_iter(sealed.chain([active]));
         list[0].head.first = self.fingerprints[0];
-        SegmentList(list, UnsyncedEpochs::default())
+        SegmentList(list)
     }
 
     /// Whether these are the leader epochs of the records that it describes.

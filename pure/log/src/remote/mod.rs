@@ -122,7 +122,8 @@ impl Log {
         }
         self.epochs = epochs;
         self.durability.invalidate_epochs();
-        self.write_epochs()
+        self.write_epochs()?;
+        self.replace_history()
     }
 
     /// Makes compaction keep the tombstones and transaction markers that an upload still has to copy.

@@ -22,7 +22,14 @@
 //! | [`Action::Patch`] | The closed log | The hole is filled in place |
 //! | [`Action::Finish`] | The closed log | It can be opened: without its damaged tail, empty, or without what the operator gave up |
 //!
-//! The broker's `replicas::repair::plan` chooses the steps and the sources.
+//! The broker's `replicas::repair::plan` chooses the steps and the sources. A replica is copied again, from a leader that has passed a
+//! scrub, if:
+//!
+//! - The replicas have compacted the damaged records differently, or the damaged offsets are unknown.
+//! - The damage returns within ten minutes of each of two repairs that changed nothing.
+//! - An earlier repair has removed over 4 MiB from the head of the damaged segment.
+//! - It has the segments of another log, or is an older copy that lacks tombstones which the leader has removed.
+//! - Its last batch has a later leader epoch than the leader's next one.
 //!
 //! # Example
 //!

@@ -55,8 +55,7 @@ pub(super) fn patch(
     let mut rewriter = Rewriter::new(recovery, Span::From(patch.from), Reason::Repair, notes)?;
     let headers = Vec::from_iter(Batches::new(&patch.records).flatten().map(|(header, _)| header));
     if headers.iter().filter(|header| survey.stored_epochs.correct(header)).count() > 0 {
-        let epochs = survey.stored_epochs.known.all.encode();
-        recovery.disk.write_small(&rewriter.log.path_of(names::LEADER_EPOCH_CHECKPOINT), &epochs, true)?;
+        survey.stored_epochs.write(recovery.partition_dir(), &rewriter.contents)?;
     }
     // The next survey must not take a new size for lost batches, unless the file had already lost some. An only replica gets no
     // marker, because recovery would then trust its list less when it opens the log with other damage.

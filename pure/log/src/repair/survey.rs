@@ -21,7 +21,7 @@ use crate::segment::leftovers::{self, Contents};
 use crate::segment::legacy::has_legacy_messages;
 use crate::segment::list::{CHANGED, Digest, SegmentList};
 use crate::segment::scan::Found;
-use crate::segment::walk::{Claimed, LOOKAHEAD, Part, Place, Walk, holds, reach};
+use crate::segment::walk::{Claimed, Part, Place, Walk, holds, reach};
 use crate::segment::{gaps, log_path, rewritten};
 use record::Header;
 use std::ops::Range;
@@ -92,11 +92,15 @@ impl Survey {
             checked => drop(checked?),
         }
         rewritten::expire(recovery.partition_dir(), &mut contents, list)?;
-        let stored = recovery.load_epochs(&contents)?.unwrap_or_default();
+        let (checkpoint, audit) =
+            (recovery.load_epochs(&contents)?, Audit::new(recovery, evidence, list, &contents, None)?);
+        survey.stored_epochs = match recovery.load_history(&contents, &audit, checkpoint.as_ref())? {
+            Some((_, history)) => StoredEpochs::of_history(&history),
+            None => StoredEpochs::of_checkpoint(checkpoint.unwrap_or_default(), &audit, required_end),
+        };
+        let stored = &survey.stored_epochs.known.all;
         let confirms = |epochs: &Epochs| evidence.summary.is_some_and(|it| it.confirms(epochs));
-        let (is_stored_current, stored_max) = (confirms(&stored), stored.latest().unwrap_or(LeaderEpoch::NONE));
-        let audit = Audit::new(recovery, evidence, list, &contents, None)?;
-        survey.stored_epochs = StoredEpochs::new(stored, &audit, recovery.trust, required_end);
+        let (is_stored_current, stored_max) = (confirms(stored), stored.latest().unwrap_or(LeaderEpoch::NONE));
         Surveyor {
             recovery,
             audit: &audit,
@@ -457,9 +461,6 @@ impl Surveyor<'_> {
             types::mark!("epoch-above-that-of-the-partition");
             return Some(unexpected_epoch(base_offset, leader_epoch));
         }
-        if !self.audit.evidence.is_only_replica && self.is_epoch_outvoted(walk, &found.header, segment) {
-            return Some(unexpected_epoch(base_offset, leader_epoch));
-        }
         let end = found.header.next_offset();
         let hole = self.open_hole(segment).map(|hole| (hole.bytes.clone(), hole.offsets.start));
         // The offsets that a lowered batch takes from the hole are missing behind it.
@@ -472,24 +473,6 @@ impl Surveyor<'_> {
         }
         (base_offset > after && self.judge_gap(walk, found, segment, after, is_unbounded) == Verdict::Damaged)
             .then(|| format!("nothing confirms the base offset {base_offset} of a batch, which leaves a gap"))
-    }
-
-    /// Whether a batch begins an epoch that the checkpoint lacks, and most of the next batches return to an earlier one. The walk
-    /// sees only the very next header, which may be illegible, raised too, or in the next segment.
-    fn is_epoch_outvoted(&self, walk: &mut Walk<'_>, header: &Header, segment: Offset) -> bool {
-        let (stored, epoch) = (&self.survey.stored_epochs.known.all, header.leader_epoch);
-        let earlier = self.survey.epochs.latest().unwrap_or(LeaderEpoch(0))..epoch;
-        if earlier.is_empty() || stored.at(header.base_offset) == Some(epoch) {
-            return false;
-        }
-        let mut later = walk.next_epochs();
-        // The survey fails at that segment if it cannot be opened.
-        if let Some(&next) = self.contents.segments.iter().find(|base| **base > segment && later.len() < LOOKAHEAD)
-            && let Ok((file, length)) = self.open(next)
-        {
-            later.extend(Walk::new(&file, length, reach(next), stored, Place::start_of(next)).next_epochs());
-        }
-        later.iter().take(LOOKAHEAD).filter(|it| earlier.contains(it)).count() > LOOKAHEAD / 2
     }
 
     fn open(&self, segment: Offset) -> Result<(DynFile, u32), Error> {

@@ -1,6 +1,7 @@
 //! Cleans up a partition directory after a crash: removes temporary files and completes interrupted segment swaps.
 
 use crate::disk::{Disk, DiskFile, Open};
+use crate::epoch_history::file::Serial;
 use crate::error::Error;
 use crate::journal::marker::Marker;
 use crate::names;
@@ -28,6 +29,8 @@ pub(crate) struct Contents {
     pub remote_start: Option<Offset>,
     pub has_metadata: bool,
     pub has_epochs: bool,
+    /// The files of the epoch history, in order.
+    pub histories: Vec<Serial>,
     pub has_arrivals: bool,
     pub has_unwritten_arrivals: bool,
     pub is_inherited: bool,
@@ -75,8 +78,8 @@ pub(crate) fn clear(dir: PartitionDir<'_>, notes: &mut Vec<String>) -> Result<Co
         if let Some((base, "log.tmp")) = names::parse(name) {
             dir.disk.remove(&names::path(dir.path, base, names::REWRITTEN))?;
         }
-        if [names::DELETED, names::CLEANED, ".tmp"].iter().any(|suffix| name.ends_with(suffix)) && !is_deleted_log(name)
-        {
+        let is_needed = is_deleted_log(name) || Serial::parse(name).is_some();
+        if [names::DELETED, names::CLEANED, ".tmp"].iter().any(|suffix| name.ends_with(suffix)) && !is_needed {
             remove(name)?;
         } else if name == names::RECALL {
             dir.disk.remove_folder(&format!("{}/{name}", dir.path))?;
@@ -183,7 +186,7 @@ fn contents(dir: PartitionDir<'_>, notes: &mut Vec<String>) -> Result<Contents, 
                 contents.deleted.insert(base);
                 contents.deleted_files.push(name.clone());
             }
-            Some(_) => {}
+            Some(_) => contents.histories.extend(Serial::parse(name)),
             None => match name.as_str() {
                 names::PARTITION_METADATA => contents.has_metadata = true,
                 names::LEADER_EPOCH_CHECKPOINT => contents.has_epochs = true,

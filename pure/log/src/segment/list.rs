@@ -15,17 +15,13 @@
 //! | `aborted_digest`, of the transaction index | At startup, and whenever the index is used |
 //! | `is_suspect` | Such a segment is read completely at each start, so a restored file is noticed |
 //! | `finding`, of a segment that was served with damage and lacks the digests of its blocks | At startup, and before its damaged records are given up |
-//!
-//! The list also repeats the leader epochs that `leader-epoch-checkpoint` may lose in a power loss. Kafka fsyncs that file for each
-//! new epoch of each partition; here one write of `.vltava_state` makes them durable for the whole log directory.
 
 use crate::checkpoint::{HEX_FIELD_BYTES, push_hex_field};
 use crate::digest::{add_to_digest, fingerprint};
-use crate::epochs::Epochs;
 use crate::segment::damage::Finding;
 use crate::segment::fingerprints::{Fingerprint, Head};
 use record::Header;
-use types::{LeaderEpoch, Offset, Timestamp};
+use types::{Offset, Timestamp};
 
 pub(crate) const CHANGED: &str = "its batches are not those that were written";
 
@@ -33,8 +29,6 @@ const VERSION: &str = "1";
 const FIELDS: usize = 12;
 /// Begins the word with a segment's `finding`.
 const FINDING: &str = "damaged";
-/// Bounds the size of a list. If `leader-epoch-checkpoint` also lacks an older epoch, recovery cannot use the listed ones.
-pub(crate) const UNSYNCED_EPOCHS_MAX: usize = 32;
 
 /// A digest of the batch headers in the first `bytes` of a segment. It covers the records through their CRCs, and also the base
 /// offsets, lengths and leader epochs, which the CRCs omit. Appends extend it, and a scrub completes one that has fallen behind.
@@ -164,45 +158,17 @@ impl Listed {
     }
 }
 
-/// The latest leader epochs that begin at or above a log's recovery point.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct UnsyncedEpochs {
-    pub epochs: Epochs,
-    /// A truncation may since have replaced the batches from here on. 0 if there are no `epochs`.
-    pub high_watermark: Offset,
-}
-
-impl UnsyncedEpochs {
-    fn decode(text: &str) -> Option<UnsyncedEpochs> {
-        let field = |text: &str| i64::try_from(u64::from_str_radix(text, 16).ok()?).ok();
-        let entry = |text: &str| {
-            let (epoch, start) = text.split_once(':')?;
-            Some((LeaderEpoch(field(epoch)?.try_into().ok()?), Offset(field(start)?)))
-        };
-        let (high_watermark, entries) = text.split_once(',')?;
-        let epochs = Epochs::from_entries(entries.split(',').map(entry).collect::<Option<Vec<_>>>()?);
-        Some(UnsyncedEpochs { epochs, high_watermark: Offset(field(high_watermark)?) })
-    }
-}
-
 /// The segments of a log in order, ending with the active one. Empty if they are unknown, or the log was never written.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct SegmentList(pub(crate) Vec<Listed>, pub(crate) UnsyncedEpochs);
+pub struct SegmentList(pub(crate) Vec<Listed>);
 
 impl SegmentList {
-    /// Printable ASCII. Any leader epochs and each finding are further words, which release 0.5 ignores in a state file.
+    /// Printable ASCII. Each finding is a further word, which release 0.5 ignores in a state file.
     #[must_use]
     pub fn encode(&self) -> String {
         let mut text = String::with_capacity(self.0.len() * FIELDS * HEX_FIELD_BYTES) + VERSION;
         for (at, field) in self.0.iter().flat_map(|listed| listed.fields().into_iter().enumerate()) {
             push_hex_field(&mut text, if at == 0 { ',' } else { ':' }, field);
-        }
-        for (at, (epoch, start)) in self.1.epochs.entries().iter().enumerate() {
-            if at == 0 {
-                push_hex_field(&mut text, ' ', self.1.high_watermark.0.cast_unsigned());
-            }
-            push_hex_field(&mut text, ',', epoch.0.cast_unsigned().into());
-            push_hex_field(&mut text, ':', start.0.cast_unsigned());
         }
         for (base, finding) in self.0.iter().filter_map(|listed| Some((listed.base.0, listed.finding?))) {
             text += &format!(" {FINDING}:{base:x}");
@@ -220,11 +186,13 @@ impl SegmentList {
         let mut words = text.split(' ');
         let mut entries = words.next()?.split(',');
         entries.next().filter(|version| *version == VERSION)?;
-        let mut list = SegmentList(entries.map(Listed::decode).collect::<Option<_>>()?, UnsyncedEpochs::default());
+        let mut list = SegmentList(entries.map(Listed::decode).collect::<Option<_>>()?);
         for word in words {
             match word.split_once(':') {
                 Some((FINDING, fields)) => list.decode_finding(fields)?,
-                _ => list.1 = UnsyncedEpochs::decode(word)?,
+                // Format 6 lists the unsynced leader epochs here.
+                _ if word.contains(',') => {}
+                _ => return None,
             }
         }
         list.0.is_sorted_by(|it, next| it.base < it.end && it.end == next.base).then_some(list)
@@ -315,11 +283,7 @@ mod tests {
                 },
             }
         };
-        let segments = (0..3).map(entry).collect();
-        let epochs = (0..rng.below(3))
-            .map(|at| (LeaderEpoch(i32::MAX - 2 + i32::try_from(at).unwrap()), end.plus(at.cast_signed())));
-        let epochs = Epochs::from_entries(epochs);
-        SegmentList(segments, UnsyncedEpochs { high_watermark: epochs.latest().map_or(Offset::ZERO, |_| end), epochs })
+        SegmentList((0..3).map(entry).collect())
     }
 
     #[test]
@@ -328,6 +292,7 @@ mod tests {
             let mut list = random(&mut Rng::new(seed));
             let text = list.encode();
             assert_eq!(SegmentList::decode(&text).as_ref(), Some(&list));
+            assert_eq!(SegmentList::decode(&format!("{text} 1c,2:a,3:14")).as_ref(), Some(&list));
             list.0.remove(1);
             for bad in [
                 &text[..text.rfind(':').unwrap()],

@@ -24,7 +24,7 @@ const WINDOW_BYTES: usize = 1 << 20;
 /// A longer batch is read only if it ends at another header or at the end of the file, because its length may be damaged.
 pub(crate) const PLAUSIBLE_BYTES_MAX: usize = 8 << 20;
 /// So many batches behind a gap or a new epoch are compared with it, because the nearest may have wrong headers too.
-pub(crate) const LOOKAHEAD: usize = 3;
+const LOOKAHEAD: usize = 3;
 /// More than any codec achieves, because each record has another offset delta.
 const RECORDS_PER_BYTE_MAX: usize = 16;
 
@@ -242,13 +242,6 @@ impl<'a> Walk<'a> {
             next.header.base_offset < found.header.next_offset()
                 && (self.ends_with(&next) || self.parse(next.end()).is_ok())
         })
-    }
-
-    /// The leader epochs of the next `LOOKAHEAD` intact batches.
-    pub fn next_epochs(&mut self) -> Vec<LeaderEpoch> {
-        let mut position = self.place.position;
-        let later = std::iter::from_fn(|| self.intact_from(position).inspect(|it| position = it.end()));
-        later.take(LOOKAHEAD).map(|it| it.header.leader_epoch).collect()
     }
 
     pub fn ends_with(&self, found: &Found) -> bool {

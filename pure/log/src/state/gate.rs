@@ -22,9 +22,10 @@ types::with_defaults! {
     }
 }
 
-/// What the other replicas of the partition mean for retention and compaction.
+/// What the other replicas of the partition mean for retention, compaction and the epoch history.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Peers {
+    pub is_replicated: bool,
     /// Only the leader's clock expires records. Otherwise a follower with a wrong clock would delete them, and then lead.
     pub has_other_leader: bool,
     /// A replica that is out of sync may have a key or an aborted record, and still lack its tombstone or marker.

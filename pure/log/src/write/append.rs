@@ -98,6 +98,7 @@ impl Log {
             // The oldest record counts, because compaction may remove the newer ones.
             self.note_arrival(now.wall, min_timestamp, base_offset..next);
         }
+        self.needed_to_lead(epoch, next).map_or(Ok(()), |needed| self.secure_history(needed))?;
         // Write the epochs first, so that a full disk rejects both. An epoch without records must not remain: a
         // follower that reports it would be told that its log has diverged, with nothing to truncate.
         let epochs_changed = self.epochs.assign(epoch, base_offset) || self.durability.are_epochs_stale();
@@ -223,6 +224,7 @@ impl Log {
     pub(crate) fn drop_epochs_from(&mut self, end: Offset) {
         if self.epochs.truncate_end(end) {
             self.durability.invalidate_epochs();
+            self.outdate_history();
         }
     }
 

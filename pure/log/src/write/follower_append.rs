@@ -65,10 +65,17 @@ impl Log {
         }
         self.create_directory()?;
         self.delay_first_expiry(now.at);
+        let needed = self.needed_to_copy(pieces.iter().map(|piece| &piece.header));
+        let has_new_history = needed.map(|needed| self.secure_history(needed)).transpose()?.is_some();
         let mut rest = pieces;
         while !rest.is_empty() {
             let (group, after) = rest.split_at(self.fitting(rest));
-            self.append_group(now, group, records, arrivals)?;
+            if let Err(error) = self.append_group(now, group, records, arrivals) {
+                if has_new_history {
+                    self.outdate_history();
+                }
+                return Err(error);
+            }
             rest = after;
         }
         if begins_before {

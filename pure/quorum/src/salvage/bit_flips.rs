@@ -1,4 +1,6 @@
 //! Reads a batch in which one bit may have flipped. Its checksum locates the bit, and confirms its length.
+//!
+//! Random damage to a batch of N bits passes for one flipped bit with a probability of N / 2³², and must then still decode and replay.
 
 use record::{HEADER_BYTES, Header};
 use std::borrow::Cow;

@@ -19,8 +19,6 @@ const SALT: u64 = 0x666c_6970;
 const BASE_OFFSET: Range<usize> = 0..8;
 const LENGTH: Range<usize> = 8..12;
 const EPOCH: Range<usize> = 12..16;
-/// No run has so many elections.
-const EPOCH_MAX: i32 = 63;
 /// For so long after its write, a leader sends a batch to its followers without verifying it (F17).
 const UNVERIFIED_US: u64 = 20_000;
 const RESTARTS: [Part; 6] =
@@ -123,23 +121,6 @@ impl Cluster {
         }
     }
 
-    /// Nothing contradicts the epoch of a last batch that a power loss finds above the checkpointed recovery point, if the partition
-    /// has had it (F20). Such a flip is undone; if every append is fsynced, only while its node is down or starting.
-    pub(super) fn spare_last_epochs(&self, world: &Sim) {
-        let awaits_recovery =
-            |victim: usize| world.processes[victim].first_shard().is_none_or(|it| it.first_image.is_none());
-        let may_lose_power = |it: &&Flips| {
-            self.faults.power == Power::GoesAt(it.victim)
-                || self.faults.power == Power::GoesAnywhere && awaits_recovery(it.victim)
-        };
-        let all = self.flips.iter().filter(may_lose_power).flat_map(|it| it.all.iter().rev());
-        let spared = all.filter(|flip| EPOCH.contains(&flip.bit.0) && flip.remains() && is_plausible_last_epoch(flip));
-        for flip in spared {
-            types::mark!("last-epoch-spared-before-recovery", self.faults.power == Power::GoesAnywhere);
-            flip.undo(&flip.disk);
-        }
-    }
-
     /// After the other faults have ended. A restart begins the wait for the first scrub again.
     pub(super) fn await_flip_repairs(&mut self, world: &mut Sim, ledger: Option<&SharedLedger>) {
         let Some(Flips { scrub_interval_ms, all, .. }) = self.flips.take() else { return };
@@ -158,23 +139,6 @@ fn fields(scenario: &Scenario, segment: &Segment) -> &'static [Range<usize>] {
         Some(nature) if !nature.compacted => &[CHECKED, BASE_OFFSET, LENGTH, EPOCH],
         Some(_) | None => &[CHECKED, LENGTH, EPOCH],
     }
-}
-
-/// Whether the flipped batch is above the checkpointed recovery point, recovery would end the log with it, and the partition can have had its epoch.
-fn is_plausible_last_epoch(flip: &Flip) -> bool {
-    let (files, name) = (flip.disk.files(), directory(&flip.path));
-    let content = |wanted: &str| files.iter().find(|(path, _)| path == wanted).map_or(&[][..], |(_, bytes)| bytes);
-    let rest = &content(&flip.path)[flip.position..];
-    let Some((header, batch)) = batches(rest).next() else { return false };
-    let is_later = |(path, _): &&File| directory(path) == name && path.ends_with(".log") && *path > flip.path;
-    let next_segment = files.iter().filter(is_later).min().map_or(&[][..], |(_, bytes)| bytes);
-    let next = if rest.len() > batch.len() { &rest[batch.len()..] } else { next_segment };
-    let (topic, partition) = name.rsplit_once('-').unwrap_or_default();
-    let checkpoint = String::from_utf8_lossy(content("recovery-point-offset-checkpoint"));
-    let synced = checkpoint.lines().find_map(|line| line.strip_prefix(&format!("{topic} {partition} "))?.parse().ok());
-    header.next_offset().0 > synced.unwrap_or(0)
-        && batches(next).next().is_none_or(|(_, batch)| !record::crc_matches(batch))
-        && (0..=EPOCH_MAX).contains(&header.leader_epoch.0)
 }
 
 /// Whether the flip is in the base offset or the epoch of a batch that is newer than the `earlier` segments (F17).

@@ -518,7 +518,6 @@ impl Cluster {
             self.congest_directory(world);
             self.damage_fault(world);
             self.flip_bit(world, ledger);
-            self.spare_last_epochs(world);
             self.undelete_topic(world);
             self.step_clock(world);
             self.bucket_fault(world);

@@ -51,7 +51,7 @@ impl<M: HostedCoordinator> Host<M> {
     }
 
     /// Starts the next read of a loading coordinator, or activates it at the end of the log.
-    fn load(&mut self, context: &mut Context, replicas: &mut Replicas, partition: TopicPartition) {
+    pub(crate) fn load(&mut self, context: &mut Context, replicas: &mut Replicas, partition: TopicPartition) {
         let index = partition.partition;
         let (Some(hosted), Some(replica)) = (self.hosted.get_mut(&index), replicas.leader(partition)) else {
             return;
@@ -65,8 +65,12 @@ impl<M: HostedCoordinator> Host<M> {
             return self.fail_loading(context, partition, "its log is offline");
         };
         if offset >= end {
+            let leader_epoch = replica.leader_epoch();
+            if !replicas.prepare_append(context, partition) {
+                return;
+            }
             hosted.state = State::Active;
-            let decision = hosted.machine.loaded(context.now, replica.leader_epoch());
+            let decision = hosted.machine.loaded(context.now, leader_epoch);
             return self.carry_out(context, replicas, index, decision);
         }
         if self.reads.contains_key(&partition) {

@@ -2,6 +2,7 @@
 
 mod cleaner_throttle;
 mod commits;
+mod epoch_waits;
 mod fetch;
 mod maintenance;
 mod mirror;
@@ -44,6 +45,7 @@ pub(super) struct Work {
     /// When the quiescent partitions that are due are maintained next.
     quiescent_at: Option<Instant>,
     commits: commits::Commits,
+    epoch_waits: epoch_waits::EpochWaits,
     pub cleaner: cleaner_throttle::CleanerThrottle,
     retention: retention_slices::RetentionSlices,
 }
@@ -60,6 +62,7 @@ impl Work {
             next_round_at: None,
             quiescent_at: None,
             commits: Default::default(),
+            epoch_waits: Default::default(),
             cleaner: cleaner_throttle::CleanerThrottle::new(cleaner_queue),
             retention: Default::default(),
         }
@@ -154,6 +157,7 @@ impl Replicas {
         op: PartitionOp,
         to: ReplyTo,
     ) -> Poll<Outcome> {
+        let Some(op) = self.hold_for_epoch(context, partition, op, to) else { return Pending };
         match self.table.admit(partition) {
             None => {
                 let code = match context.image.partition(partition) {
@@ -246,7 +250,7 @@ impl Replicas {
         self.table.replica(partition).expect("the caller has found it")
     }
 
-    /// Performs the operations that waited for a replica to be loaded or swapped.
+    /// Performs the operations that waited for a replica to be loaded or swapped, or for its epoch history.
     pub(super) fn perform_parked(
         &mut self,
         context: &mut Context,

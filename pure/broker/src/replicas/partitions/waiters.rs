@@ -36,6 +36,7 @@ impl Replicas {
         let mut fired = std::mem::take(&mut self.work.fired);
         let mut touched = std::mem::take(&mut self.work.touched);
         for partition in &touched {
+            self.release_for_epoch(context, *partition);
             let replica = self.table.replica(*partition);
             self.subscriptions.compare(*partition, || Visible::of(replica.as_deref()?));
             let Some(replica) = replica else { continue };

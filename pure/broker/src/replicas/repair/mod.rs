@@ -12,7 +12,6 @@
 //! scrub and has all records that this replica knew to be committed. An only replica opens with its damage (`unreadable`).
 
 pub(super) mod attempt;
-mod epoch_checks;
 mod log_reports;
 mod plan;
 mod scrubber;
@@ -33,7 +32,6 @@ use crate::replicas::log_config::is_uploaded;
 use crate::replicas::placement::is_only_replica;
 use crate::replicas::state::{Cause, Loading, Offline, State, committed_offset};
 use attempt::{Repair, Stage};
-use epoch_checks::EpochChecks;
 use log::repair::{Action, Ending, Salvage, Scrubbed, Step, Stepped, Survey, Wanted};
 use log::{Evidence, Identity, Summary, Trust};
 use log_reports::LogReports;
@@ -56,7 +54,6 @@ pub(super) struct Repairs {
     pub reports: LogReports,
     /// The replicas that were last loaded with damaged offsets, and how many those were.
     unreadable: BTreeMap<TopicPartition, i64>,
-    pub epoch_checks: EpochChecks,
     due: BTreeSet<TopicPartition>,
     /// The number of jobs and requests, including those of repairs that have ended.
     running: usize,
@@ -74,7 +71,6 @@ impl Repairs {
     }
 
     pub fn forget(&mut self, partition: TopicPartition) {
-        self.epoch_checks.forget(partition);
         self.unreadable.remove(&partition);
         self.history.remove(&partition);
     }
@@ -210,7 +206,6 @@ impl Replicas {
     pub(crate) fn retry_repairs(&mut self) {
         self.repairs.retry_at = None;
         self.repairs.due.extend(self.table.offline());
-        self.repairs.epoch_checks.retry();
     }
 
     /// Starts the steps that are due, and returns those that are requests to other brokers.
@@ -221,7 +216,6 @@ impl Replicas {
         {
             self.step_repair(context, partition);
         }
-        self.drive_epoch_checks(context);
         std::mem::take(&mut self.repairs.requests)
     }
 
@@ -294,9 +288,6 @@ impl Replicas {
         id: u64,
         response: &PeerResponse,
     ) {
-        if self.epoch_checked(context, id, response) {
-            return;
-        }
         self.repairs.running -= 1;
         if let Some((repair, _)) = self.table.repairing(partition).filter(|(it, _)| it.stage == Stage::Running(id)) {
             let leader = context.image.partition(partition).and_then(|state| state.leader);

@@ -123,6 +123,11 @@ impl Replication {
         if replica.is_contradicted(&records) && context.compares_logs(partition) && !is_in_isr() {
             return replicas.rebuild_outdated(context, partition, WRONG_EPOCH);
         }
+        if !replicas.prepare_fetched(partition, &records) {
+            types::mark!("fetch-waits-for-epoch-history");
+            return self.discard_response(leader, partition, data.error_code);
+        }
+        let Some(replica) = replicas.get(partition) else { return };
         let high_watermark = Offset(data.high_watermark);
         let start_before = replica.log().map(log::Log::start_offset);
         let appended = replica.append_fetched(

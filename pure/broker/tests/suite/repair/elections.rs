@@ -547,7 +547,7 @@ fn lose_power_after_syncing(disk: &MemoryDisk) {
 
 #[test]
 fn a_flipped_leader_epoch_after_a_power_loss_neither_wins_nor_blocks_an_election() {
-    // To the next epoch or far beyond. In the last batch, only the partition's epoch shows it (F20).
+    // To the next epoch or far beyond.
     for (offset, bit) in [(26, 1), (26, 64), (27, 64)] {
         let mut cluster = Cluster::start(true, &[]);
         cluster.write(4);
@@ -603,6 +603,13 @@ fn raise_last_epochs(cluster: &Cluster) {
     }
 }
 
+/// As if an earlier release had written the log.
+fn remove_history(disk: &MemoryDisk) {
+    for (path, _) in disk.files().into_iter().filter(|(path, _)| path.contains("vltava_epochs")) {
+        disk.remove(&path).expect("the disk works");
+    }
+}
+
 #[test]
 fn equal_flips_to_a_leader_epoch_ahead_of_the_metadata_are_repaired() {
     let mut cluster = Cluster::start(true, &[]);
@@ -617,6 +624,7 @@ fn a_replica_whose_last_leader_epoch_is_ahead_of_the_metadata_says_so() {
     cluster.write(4);
     lose_power_after_write_back(&mut cluster, |cluster| {
         raise_last_epochs(cluster);
+        remove_history(cluster.disk(1));
         let checkpoint = b"0\n2\n0 0\n64 27\n";
         cluster.disk(1).write_small("t-0/leader-epoch-checkpoint", checkpoint, true).expect("the disk works");
     });
@@ -627,9 +635,9 @@ fn a_replica_whose_last_leader_epoch_is_ahead_of_the_metadata_says_so() {
 #[test]
 fn a_flipped_leader_epoch_does_not_move_a_checkpointed_change_after_a_power_loss() {
     // The last batch of an epoch takes on the next one, or the first batch the previous one.
-    for offset in [24, 25] {
-        // Recovery trusts the epochs below the recovery point, and leaves those batches to reads and scrubs.
-        let mut cluster = Cluster::start(true, &[("log.flush.interval.messages", "9223372036854775807")]);
+    let unsynced = [("log.flush.interval.messages", "9223372036854775807")];
+    for (offset, settings) in [(24, &unsynced[..]), (25, &unsynced), (24, &[]), (25, &[])] {
+        let mut cluster = Cluster::start(true, settings);
         let leader = cluster.leader();
         cluster.kill(leader);
         cluster.start_all(&[leader]);
@@ -645,12 +653,17 @@ fn a_flipped_leader_epoch_does_not_move_a_checkpointed_change_after_a_power_loss
             let (path, position) = cluster.locate(1, offset);
             cluster.disk(1).rot(&path, position + 15, mask);
         });
+        // Recovery need not read the batches below the recovery point.
+        if settings.is_empty() {
+            cluster.scrub(1);
+            cluster.sleep_ms(15_000);
+        }
         cluster.assert_whole();
     }
 }
 
 #[test]
-fn a_follower_whose_last_batch_has_taken_on_a_later_epoch_of_its_leader_is_copied() {
+fn a_follower_without_a_history_whose_last_batch_has_taken_on_a_later_epoch_of_its_leader_is_copied() {
     let mut cluster = Cluster::start(true, &[]);
     cluster.write(2);
     let (leader, [follower, other]) = (cluster.leader(), cluster.followers());
@@ -664,6 +677,7 @@ fn a_follower_whose_last_batch_has_taken_on_a_later_epoch_of_its_leader_is_copie
     let (last, _) = record::Batches::new(&log).flatten().last().expect("it has records");
     let ((path, position), disk) = (cluster.locate(follower, 26), cluster.disk(follower));
     disk.rot(&path, position + 15, u8::try_from(last.leader_epoch.0).expect("it is small"));
+    remove_history(disk);
     lose_power_after_syncing(disk);
     cluster.start_all(&[follower]);
     cluster.assert_whole();
@@ -685,7 +699,7 @@ fn change_epoch_after(checkpointed: usize) -> (Cluster, [Files; 3]) {
     (cluster, outdated)
 }
 
-/// Leaves a killed node without a file that has the new epoch. The `flipped` batch takes on the epoch on the other side of the change.
+/// Leaves a killed node without a checkpoint that has the new epoch. The `flipped` batch takes on the epoch on the other side of the change.
 fn lose_new_epoch(cluster: &Cluster, node: i32, outdated: &[Files; 3], flipped: Option<i64>) {
     cluster.restore(node, &outdated[usize::try_from(node - 1).expect("a node id")]);
     let (disk, log) = (cluster.disk(node), cluster.log(node));
@@ -700,7 +714,7 @@ fn lose_new_epoch(cluster: &Cluster, node: i32, outdated: &[Files; 3], flipped: 
 }
 
 #[test]
-fn a_follower_compares_the_epochs_that_a_power_loss_has_left_unconfirmed_with_its_leader() {
+fn a_follower_finds_a_flipped_epoch_that_no_checkpoint_covers() {
     // Nothing flips, the last batch of an epoch takes on the next one, or the first batch the previous one.
     for (checkpointed, flipped) in [(25, None), (25, Some(26)), (25, Some(27)), (27, Some(26))] {
         let (mut cluster, outdated) = change_epoch_after(checkpointed);
@@ -714,24 +728,21 @@ fn a_follower_compares_the_epochs_that_a_power_loss_has_left_unconfirmed_with_it
 }
 
 #[test]
-fn a_leader_with_a_flipped_epoch_does_not_overrule_two_followers_and_is_repaired_once_it_follows() {
+fn the_longest_log_does_not_lead_with_a_flipped_epoch_that_no_checkpoint_covers() {
     let (mut cluster, outdated) = change_epoch_after(25);
     cluster.kill_all();
     NODES.into_iter().for_each(|node| lose_new_epoch(&cluster, node, &outdated, (node == 1).then_some(26)));
-    // The longest log wins.
+
     for node in [2, 3] {
         cut(&cluster, node, 29);
     }
     cluster.start_all(&NODES);
-    assert_eq!((cluster.leader(), NODES.map(|node| cluster.repairs(node).findings)), (1, [0; 3]));
-    super::start_offsets::lead(&mut cluster, 2);
-    cluster.sleep_ms(10_000);
     assert_eq!(NODES.map(|node| cluster.repairs(node).findings), [1, 0, 0], "{}", cluster.lines.join("\n"));
-    cluster.assert_whole();
+    assert!(NODES.iter().all(|node| cluster.log(*node) == cluster.log(2)));
 }
 
 #[test]
-fn a_follower_that_is_down_does_not_count_against_an_unconfirmed_epoch() {
+fn a_flipped_epoch_is_repaired_while_the_third_replica_is_down() {
     let (mut cluster, outdated) = change_epoch_after(25);
     let [follower, other] = cluster.followers();
     for node in [follower, other] {
@@ -740,7 +751,7 @@ fn a_follower_that_is_down_does_not_count_against_an_unconfirmed_epoch() {
     lose_new_epoch(&cluster, follower, &outdated, Some(26));
     cluster.start_all(&[follower]);
     cluster.sleep_ms(30_000);
-    assert_eq!(cluster.repairs(follower).findings, 0, "{}", cluster.lines.join("\n"));
+    assert_eq!(cluster.repairs(follower).findings, 1, "{}", cluster.lines.join("\n"));
     cluster.start_all(&[other]);
     cluster.assert_whole();
     assert_eq!(cluster.repairs(follower).findings, 1);

@@ -4,14 +4,14 @@ use super::*;
 use log::DynDisk;
 use log::repair::{Action, Salvage, Salvaged, Step, Survey, Wanted};
 
-const FIRST: &str = "t-0/00000000000000000000.log";
-const EPOCH_CHECKPOINT: &str = "t-0/leader-epoch-checkpoint";
+pub(super) const FIRST: &str = "t-0/00000000000000000000.log";
+pub(super) const EPOCH_CHECKPOINT: &str = "t-0/leader-epoch-checkpoint";
 
 /// Positions in a batch. Those of numbers are of their lowest byte.
 const BASE_OFFSET: usize = 7;
 const LENGTH: usize = 11;
 const EPOCH_SIGN: usize = 12;
-const EPOCH: usize = 15;
+pub(super) const EPOCH: usize = 15;
 const MAGIC: usize = 16;
 const CRC: usize = 20;
 const LAST_OFFSET_DELTA: usize = 26;
@@ -20,9 +20,12 @@ pub(super) const VALUE: usize = 80;
 /// The offset of a batch in the first segment, a position in that batch, and a mask.
 type Flip = (usize, usize, u8);
 
-/// One batch of one record for each of the leader epochs. All have the same size.
+/// One batch of one record for each of the leader epochs. All have the same size. The log has no epoch history, as after an upgrade.
 fn written(epochs: &[i32]) -> Writer {
-    let mut writer = Writer::new(1);
+    write(Writer::new(1), epochs)
+}
+
+fn write(mut writer: Writer, epochs: &[i32]) -> Writer {
     for epoch in epochs {
         writer.epoch = *epoch;
         writer.update(1, 5);
@@ -44,6 +47,14 @@ fn flipped(epochs: &[i32], flips: &[Flip]) -> Files {
     files
 }
 
+/// Adds the epoch history of a log with these `epochs`.
+fn with_history(mut all: Files, epochs: &[i32]) -> Files {
+    let mut writer = Writer::new(1);
+    writer.log.set_replicated(true);
+    all.extend(files(&write(writer, epochs).disk).into_iter().filter(|(path, _)| path.contains("vltava_epochs")));
+    all
+}
+
 /// Keeps the batches with these `indexes` in the segment at `path`, as compaction would.
 fn thinned(mut files: Files, path: &str, indexes: &[usize]) -> Files {
     let segment = files.get_mut(path).unwrap();
@@ -53,7 +64,7 @@ fn thinned(mut files: Files, path: &str, indexes: &[usize]) -> Files {
 }
 
 /// That of a replicated log before its first append, so it confirms no offset and no epoch.
-fn checkpoint() -> Checkpoint {
+pub(super) fn checkpoint() -> Checkpoint {
     let empty = Checkpoint::of(&Writer::new(1).log, false);
     let evidence = Evidence { is_only_replica: false, committed_offset: Some(Offset::ZERO), ..empty.evidence };
     Checkpoint { evidence, ..empty }
@@ -200,8 +211,8 @@ fn a_later_epoch_in_a_synced_and_committed_last_batch_is_found_after_a_power_los
     let checkpoint = Checkpoint { evidence, ..synced };
     for compact in [false, true] {
         let config = || Config { cleanup: Cleanup { delete: true, compact }, ..config() };
-        let recover =
-            |flips: &[Flip]| checkpoint.recover(&disk_with(&flipped(&[0; 3], flips)), config(), Trust::PowerLost);
+        let disk = |flips: &[Flip]| disk_with(&with_history(flipped(&[0; 3], flips), &[0; 3]));
+        let recover = |flips: &[Flip]| checkpoint.recover(&disk(flips), config(), Trust::PowerLost);
         assert!(recover(&[]).is_ok() && recover(&[(2, EPOCH, 2)]).is_err(), "compact={compact}");
     }
 }
@@ -371,9 +382,9 @@ fn a_leader_epoch_above_that_of_the_partition_is_damage() {
 }
 
 #[test]
-fn later_batches_show_a_raised_leader_epoch_without_an_epoch_checkpoint() {
+fn a_survey_finds_a_raised_leader_epoch_without_an_epoch_checkpoint() {
     let check = |epochs: &[i32], flips: &[Flip], expected: &str| {
-        let mut files = flipped(epochs, flips);
+        let mut files = with_history(flipped(epochs, flips), epochs);
         files.remove(EPOCH_CHECKPOINT).unwrap();
         assert_eq!(surveyed(&files, 4), expected, "{flips:?}");
     };
@@ -435,6 +446,30 @@ fn a_source_shows_that_the_base_offset_behind_an_illegible_header_was_raised() {
     let patch = survey.accept(&wanted, &salvage(&source, &wanted)).unwrap();
     step(&disk, 0, Action::Patch(survey, patch));
     assert_eq!(report(&step(&disk, 0, Action::Survey)), "end 4 in epoch 0, holes []");
+}
+
+#[test]
+fn a_source_shows_that_the_base_offset_between_two_holes_was_lowered() {
+    let mut source = Writer::new(1);
+    (0..6).for_each(|_| {
+        let mut builder = Builder::new(Template::default());
+        (0..3).for_each(|_| builder.append(Timestamp(1000), None, None, &[]));
+        source.append(builder.finish(), Origin::Client);
+    });
+    let intact = files(&source.disk);
+    let (disk, size) = (disk_with(&intact), batch_bytes(&intact[FIRST]));
+    // Offset 9 becomes 8.
+    for (batch, within) in [(2, MAGIC), (3, BASE_OFFSET), (4, MAGIC)] {
+        disk.rot(FIRST, (batch * size + within) as u64, 1);
+    }
+    assert_eq!(report(&step(&disk, 0, Action::Survey)), "end 18 in epoch 0, holes [6..8, 11..15]");
+    for _ in 0..2 {
+        let survey = step(&disk, 0, Action::Survey);
+        let wanted = survey.hole_after(Offset::ZERO).unwrap();
+        let patch = survey.accept(&wanted, &salvage(&source, &wanted)).unwrap();
+        step(&disk, 0, Action::Patch(survey, patch));
+    }
+    assert_eq!(files(&disk)[FIRST], intact[FIRST]);
 }
 
 #[test]
@@ -707,8 +742,8 @@ fn a_hole_at_the_end_of_a_segment_does_not_explain_a_gap_in_the_next_one() {
 fn a_batch_that_has_taken_on_the_next_epoch_is_found_after_a_kill_with_uncommitted_records() {
     let epochs = [0, 0, 0, 1, 1, 1];
     let recover = |checkpoint: &Checkpoint, flips: &[Flip], has_file: bool| {
-        let mut files = flipped(&epochs, flips);
-        files.retain(|path, _| has_file || path != EPOCH_CHECKPOINT);
+        let mut files = with_history(flipped(&epochs, flips), &epochs);
+        files.retain(|path, _| (has_file || path != EPOCH_CHECKPOINT) && !path.ends_with("index"));
         checkpoint.recover(&disk_with(&files), config(), Trust::Killed).map(drop).map_err(|error| error.to_string())
     };
     // The summary has all records, but none of them as committed. The other checkpoint predates them.
@@ -850,7 +885,7 @@ fn a_flipped_epoch_of_a_committed_batch_is_found_although_a_power_loss_has_outda
     let checkpoint = committed_checkpoint(&epochs, 7);
     // These flips keep the epochs in order: to that of the batch before, of the next one, or to one in between.
     for (offset, mask) in [(0, 1), (1, 2), (2, 1), (2, 2), (4, 1), (5, 1), (5, 2), (6, 1), (6, 2)] {
-        let files = flipped(&epochs, &[(offset, EPOCH, mask)]);
+        let files = with_history(flipped(&epochs, &[(offset, EPOCH, mask)]), &epochs);
         for (version, disk) in with_older_epoch_checkpoints(&files, &epochs).enumerate() {
             let case = format!("offset {offset}, mask {mask}, version {version}");
             assert!(checkpoint.recover(&disk, config(), Trust::PowerLost).is_err(), "{case}");
@@ -867,7 +902,8 @@ fn a_tail_that_was_replaced_since_the_checkpoint_is_no_damage() {
     let tails: [&[i32]; 6] = [&[3, 3, 5, 5], &[3], &[3, 4, 4, 4, 4], &[3, 3, 3, 3], &[3, 6, 6, 7], &[6, 6]];
     // The last one follows an unclean election, or a power loss on all replicas.
     for epochs in tails.map(|tail| [&[1, 1], tail].concat()) {
-        for disk in with_older_epoch_checkpoints(&flipped(&epochs, &[]), &epochs) {
+        let versions = [flipped(&epochs, &[]), with_history(flipped(&epochs, &[]), &epochs)];
+        for disk in versions.iter().flat_map(|files| with_older_epoch_checkpoints(files, &epochs)) {
             let (log, _) = checkpoint.recover(&disk, config(), Trust::PowerLost).unwrap();
             assert_eq!(log.end_offset(), Offset(epochs.len().try_into().unwrap()), "{epochs:?}");
         }

@@ -5,6 +5,7 @@
 #![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 mod blocks;
+mod epoch_history;
 mod giving_up;
 mod headers;
 mod producer_snapshots;
