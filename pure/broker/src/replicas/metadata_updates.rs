@@ -302,7 +302,7 @@ impl Replicas {
     fn coordinate(&mut self, context: &mut Context, partition: TopicPartition, led: bool, leads: bool) {
         let name = context.image.topic(partition.topic).map(|topic| &*topic.name);
         if name.is_some_and(names::is_internal) {
-            // A coordinator's appends cannot be held.
+            // A coordinator refuses writes until then.
             self.prepare_append(context, partition);
             self.events.extend((led != leads).then_some(Event::Coordinates { partition, leads }));
         }

@@ -99,16 +99,7 @@ impl Log {
 
     /// Whether the leader can append in `epoch` without blocking. If not, the log `awaits_history`.
     pub fn prepare_append(&mut self, epoch: LeaderEpoch) -> bool {
-        self.needed_to_lead(epoch, self.end.next()).is_none_or(|needed| self.prepare(needed))
-    }
-
-    /// As `prepare_append`, for a response of the leader in `leader_epoch`.
-    pub fn prepare_fetched(&mut self, records: &[u8], leader_epoch: LeaderEpoch) -> bool {
-        if records.is_empty() || self.is_history_ready(leader_epoch) {
-            return true;
-        }
-        let headers = Vec::from_iter(record::Batches::new(records).map_while(Result::ok).map(|(header, _)| header));
-        self.needed_to_copy(headers.iter()).is_none_or(|needed| self.prepare(needed))
+        self.needed_to_lead(epoch, self.end.next()).is_none_or(|needed| self.prepare_history(needed))
     }
 
     /// Whether a prepared append waits for a job.
@@ -227,7 +218,7 @@ impl Log {
     }
 
     /// Whether batches of `epoch` need no new history.
-    fn is_history_ready(&self, epoch: LeaderEpoch) -> bool {
+    pub(crate) fn is_history_ready(&self, epoch: LeaderEpoch) -> bool {
         match &self.history {
             Some(history) => {
                 matches!(history.newest, Newest::Current) && self.epochs.latest().unwrap_or(LeaderEpoch::NONE) >= epoch
@@ -236,7 +227,7 @@ impl Log {
         }
     }
 
-    fn prepare(&mut self, needed: Needed) -> bool {
+    pub(crate) fn prepare_history(&mut self, needed: Needed) -> bool {
         match self.history.as_ref().and_then(|history| history.progress_of(&needed)) {
             Some(progress) => matches!(progress, Progress::Durable | Progress::Failed),
             // The append reports the error.

@@ -72,8 +72,8 @@ impl Recovery {
             self.disk.sync_folder(&self.identity.folder)?;
         }
         log.history = history.map(|(_, stored)| {
-            // After a crash, the file may be only in the page cache.
-            let is_current = self.trust == Trust::Stopped && stored.epochs.latest() == log.epochs.latest();
+            // After a crash, or while its predecessor remains, the file may be only in the page cache.
+            let is_current = self.trust == Trust::Stopped && kept == 1 && stored.epochs.latest() == log.epochs.latest();
             Box::new(History::recovered(files.to_vec(), stored, is_current))
         });
         Ok(())

@@ -292,6 +292,10 @@ impl Recovery {
             log.epochs.mark_unconfirmed(self.recovery_point.max(local_start.unwrap_or_default()));
         }
         let last_writes = Loader::new(self, audit, contents, &epochs, log, report).run()?;
+        if history.is_some() {
+            // The loader does not check the batches that Kafka wrote, and may have taken a flipped epoch from one.
+            log.epochs = epochs.all;
+        }
         Examination { recovery: self, audit, contents }.check_loaded(log)?;
         Ok(last_writes)
     }

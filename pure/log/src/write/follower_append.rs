@@ -35,6 +35,23 @@ impl Log {
         leader_epoch: LeaderEpoch,
         arrivals: &[Arrival],
     ) -> Result<usize, Error> {
+        let pieces = self.fetched_pieces(records, leader_epoch)?;
+        self.append_pieces(now, &pieces, records, arrivals)
+    }
+
+    /// As [`Log::prepare_append`], before `append_fetched`.
+    pub fn prepare_fetched(&mut self, records: &[u8], leader_epoch: LeaderEpoch) -> bool {
+        let mut headers = Batches::new(records).map_while(Result::ok);
+        if self.is_history_ready(leader_epoch) || headers.all(|(header, _)| self.is_history_ready(header.leader_epoch))
+        {
+            return true;
+        }
+        // The append rejects invalid batches, which must not shape the history.
+        let pieces = self.fetched_pieces(records, leader_epoch).unwrap_or_default();
+        self.needed_to_copy(pieces.iter().map(|piece| &piece.header)).is_none_or(|needed| self.prepare_history(needed))
+    }
+
+    fn fetched_pieces(&self, records: &[u8], leader_epoch: LeaderEpoch) -> Result<Vec<Piece>, Error> {
         let mut pieces = self.pieces(records)?;
         if let Some(Piece { header, .. }) = pieces.last().filter(|last| last.header.leader_epoch > leader_epoch) {
             let why = format!("its leader epoch {} is higher than the current one", header.leader_epoch);
@@ -45,7 +62,7 @@ impl Log {
         {
             pieces.pop();
         }
-        self.append_pieces(now, &pieces, records, arrivals)
+        Ok(pieces)
     }
 
     fn append_pieces(

@@ -18,7 +18,7 @@ pub(super) fn append_batch(
     producer: Option<Producer>,
     records: &[Record],
 ) -> Result<(Offset, usize), ErrorCode> {
-    if replicas.is_held(partition) {
+    if replicas.is_held(partition) || !replicas.prepare_append(context, partition) {
         return Err(ErrorCode::COORDINATOR_LOAD_IN_PROGRESS);
     }
     let replica = replicas.leader(partition).ok_or(ErrorCode::NOT_LEADER_OR_FOLLOWER)?;

@@ -728,17 +728,13 @@ fn a_follower_finds_a_flipped_epoch_that_no_checkpoint_covers() {
 }
 
 #[test]
-fn the_longest_log_does_not_lead_with_a_flipped_epoch_that_no_checkpoint_covers() {
+fn a_flipped_epoch_that_no_checkpoint_covers_is_repaired_after_a_power_loss_on_all_nodes() {
     let (mut cluster, outdated) = change_epoch_after(25);
     cluster.kill_all();
     NODES.into_iter().for_each(|node| lose_new_epoch(&cluster, node, &outdated, (node == 1).then_some(26)));
-
-    for node in [2, 3] {
-        cut(&cluster, node, 29);
-    }
     cluster.start_all(&NODES);
     assert_eq!(NODES.map(|node| cluster.repairs(node).findings), [1, 0, 0], "{}", cluster.lines.join("\n"));
-    assert!(NODES.iter().all(|node| cluster.log(*node) == cluster.log(2)));
+    cluster.assert_whole();
 }
 
 #[test]

@@ -152,6 +152,29 @@ fn a_prepared_append_syncs_nothing_itself() {
 }
 
 #[test]
+fn a_rejected_response_does_not_change_the_history() {
+    let mut writer = copied(&[1; 4]);
+    let fetched = batches(&[(2, 3), (5, 3)]);
+    assert!(writer.log.prepare_fetched(&fetched, LeaderEpoch(3)));
+    assert!(writer.log.append_fetched(NOW, &fetched, LeaderEpoch(3), &[]).is_err());
+    assert_eq!(checkpoint().recover(&writer.disk, config(), Trust::Killed).unwrap().0.epochs(), writer.log.epochs());
+}
+
+#[test]
+fn a_flipped_epoch_in_a_batch_from_kafka_does_not_change_the_epochs() {
+    let mut writer = Writer::new(1);
+    writer.update(2, 5);
+    let inherited = Checkpoint { evidence: Evidence::default(), ..checkpoint() };
+    writer.log = inherited.recover(&writer.disk, config(), Trust::Stopped).unwrap().0;
+    writer.log.set_replicated(true);
+    writer.epoch = 2;
+    writer.update(2, 5);
+    let disk = disk_with(&files(&writer.disk));
+    disk.rot(FIRST, EPOCH as u64, 64);
+    assert_eq!(checkpoint().recover(&disk, config(), Trust::PowerLost).unwrap().0.epochs(), writer.log.epochs());
+}
+
+#[test]
 fn nothing_is_appended_while_the_history_cannot_be_synced() {
     let mut writer = copied(&[1, 1]);
     let path = "vltava_epochs".to_owned();
