@@ -30,8 +30,10 @@ fn traffic_tells_consumers_from_followers_and_failures_from_expected_errors() {
     assert_ne!(cluster.produce(0, 2000), 0);
     assert_ne!(cluster.produce(60_000, 1), 0);
     assert_eq!(traffic(&mut cluster, |topic| topic.bytes_in), bytes);
-    assert_eq!(traffic(&mut cluster, |topic| topic.replication_bytes_out), 2 * bytes);
-    assert_eq!(traffic(&mut cluster, |topic| topic.bytes_out), 3 * bytes);
+    // A follower fetches the first batch of a leader epoch twice.
+    let replicated = 2 * (bytes + bytes / 2);
+    assert_eq!(traffic(&mut cluster, |topic| topic.replication_bytes_out), replicated);
+    assert_eq!(traffic(&mut cluster, |topic| topic.bytes_out), replicated + bytes);
     assert_eq!(traffic(&mut cluster, |topic| topic.produce_requests), 4);
     assert_eq!(traffic(&mut cluster, |topic| topic.failed_produce_requests), 1);
 

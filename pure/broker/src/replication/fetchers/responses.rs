@@ -123,10 +123,9 @@ impl Replication {
         if replica.is_contradicted(&records) && context.compares_logs(partition) && !is_in_isr() {
             return replicas.rebuild_outdated(context, partition, WRONG_EPOCH);
         }
-        if !replicas.prepare_fetched(partition, &records) {
-            types::mark!("fetch-waits-for-epoch-history");
-            return self.discard_response(leader, partition, data.error_code);
-        }
+        // Records that must wait for the epoch history are fetched again. The rest of the response counts.
+        let dropped_bytes = if replicas.prepare_fetched(partition, &records) { 0 } else { records.len() };
+        types::mark!("fetch-waits-for-epoch-history", dropped_bytes > 0);
         let Some(replica) = replicas.get(partition) else { return };
         let high_watermark = Offset(data.high_watermark);
         let start_before = replica.log().map(log::Log::start_offset);
@@ -135,7 +134,7 @@ impl Replication {
             &Fetched {
                 leader_epoch: requested.leader_epoch,
                 offset: requested.offset,
-                records: &records,
+                records: &records[dropped_bytes..],
                 high_watermark,
                 log_start_offset: Offset(data.log_start_offset),
             },
@@ -160,7 +159,7 @@ impl Replication {
         }
         match appended {
             Ok(bytes) => {
-                replicas.throttles.record_fetched(now.at, partition, bytes as u64);
+                replicas.throttles.record_fetched(now.at, partition, (bytes + dropped_bytes) as u64);
                 if bytes > 0 {
                     part.logged_error = None;
                     replicas.delay_follower(context, partition);
@@ -175,6 +174,9 @@ impl Replication {
                 self.after_following(context, replicas, partition);
             }
             Err(failure) => self.following_failed(context, replicas, leader, partition, &failure),
+        }
+        if dropped_bytes > 0 && channel != RpcChannel::Copy {
+            self.discard_response(leader, partition, ErrorCode::NONE);
         }
     }
 

@@ -604,7 +604,7 @@ fn raise_last_epochs(cluster: &Cluster) {
 }
 
 /// As if an earlier release had written the log.
-fn remove_history(disk: &MemoryDisk) {
+pub(super) fn remove_history(disk: &MemoryDisk) {
     for (path, _) in disk.files().into_iter().filter(|(path, _)| path.contains("vltava_epochs")) {
         disk.remove(&path).expect("the disk works");
     }

@@ -227,10 +227,20 @@ fn a_lost_write_does_not_bring_back_whole_uncommitted_batches() {
 
 #[test]
 fn a_lost_write_is_found_without_the_leader_epoch_checkpoint() {
-    let mut cluster = with_lost_write(5, true);
-    cluster.disk(2).remove("t-0/leader-epoch-checkpoint").expect("the disk works");
-    cluster.start_all(&[2]);
-    cluster.assert_whole();
+    for has_history in [false, true] {
+        let mut cluster = with_lost_write(5, true);
+        cluster.disk(2).remove("t-0/leader-epoch-checkpoint").expect("the disk works");
+        if !has_history {
+            super::elections::remove_history(cluster.disk(2));
+        }
+        cluster.start_all(&[2]);
+        // With a history, the start need not read the batches.
+        if has_history {
+            cluster.scrub(2);
+            cluster.sleep_ms(20_000);
+        }
+        cluster.assert_whole();
+    }
 }
 
 #[test]
