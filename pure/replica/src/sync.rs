@@ -24,7 +24,10 @@ impl Replica {
     /// Whether the caller must queue this replica for the journal's next commit. It is true only once before `take_journal_entry`.
     pub fn queue_for_journal(&mut self) -> bool {
         let is_due = self.journaling == Journaling::Idle
-            && self.log.as_ref().is_ok_and(|log| self.lacks_durability(log) && log.fits_journal());
+            && self
+                .log
+                .as_ref()
+                .is_ok_and(|log| self.lacks_durability(log) && log.fits_journal() || log.has_unrecorded_sync());
         if is_due {
             self.journaling = Journaling::Queued;
         }
@@ -37,7 +40,9 @@ impl Replica {
             return None;
         }
         self.journaling = Journaling::Idle;
-        self.log.as_ref().ok().filter(|log| self.lacks_durability(log))?.journal_entry()
+        let is_due = self.lacks_durability(self.log.as_ref().ok()?);
+        let log = self.log.as_mut().ok()?;
+        is_due.then(|| log.journal_entry()).flatten().or_else(|| log.sync_entry())
     }
 
     /// `receipt` is `None` if the commit was refused.

@@ -1,4 +1,5 @@
-//! The replay of a journal: no damage of its file causes a panic, or writes other bytes to a segment than it had.
+//! The replay of a journal: no damage of its file causes a panic, or writes other bytes to a segment than it had. Those that
+//! neither file has any more become zeros.
 
 use log::journal::{FILES, Journal};
 use log::{Config, Disk, DiskFile, DynDisk, Identity, Log, MemoryDisk, Open, Origin};
@@ -31,9 +32,12 @@ pub fn run(rng: &mut Rng) {
     for _ in 0..rng.below(4) {
         memory.rot(FILES[0], 4096 * rng.below(2) + rng.below(120), rng.next_u64().to_be_bytes()[0]);
     }
-    for (path, length) in [(FILES[0], rng.below(20_000)), (SEGMENT, rng.below(intact.len() as u64))] {
+    let kept = usize::try_from(rng.below(intact.len() as u64)).expect("it is small");
+    for (path, length) in [(FILES[0], rng.below(20_000)), (SEGMENT, kept as u64)] {
         disk.open(path, Open::Write).and_then(|file| file.truncate(length)).expect(WORKS);
     }
     Journal::open(&disk, 0).expect(WORKS);
-    assert!(intact.starts_with(&disk.read_small(SEGMENT, 1000).expect(WORKS)));
+    let replayed = disk.read_small(SEGMENT, 1000).expect(WORKS);
+    let hole = kept..replayed[kept..].iter().position(|byte| *byte != 0).map_or(replayed.len(), |zeros| kept + zeros);
+    assert!((0..replayed.len()).all(|at| hole.contains(&at) || replayed[at] == intact[at]));
 }

@@ -125,7 +125,7 @@ fn parse_entry(frame: &[u8], at: usize) -> Option<Stored> {
     let folder =
         str::from_utf8(folder).ok().filter(|it| !it.contains(['/', '\0']) && !matches!(*it, "" | "." | ".."))?;
     let (position, length) = (u32::from_be_bytes(*position), u32::from_be_bytes(*length));
-    position.checked_add(length).filter(|_| length > 0 && length as usize <= rest.len())?;
+    position.checked_add(length).filter(|_| length as usize <= rest.len())?;
     let start = frame.len() - rest.len();
     let marker =
         Marker { token: u64::from_be_bytes(*token), base: Offset(i64::from_be_bytes(*base)), folder: folder.into() };
@@ -148,7 +148,7 @@ mod tests {
         for _ in 0..=rng.below(5) {
             let folder = "t".repeat(1 + below(rng, 255)).into();
             let marker = Marker { token: rng.next_u64(), base: Offset(rng.below(1 << 40).cast_signed()), folder };
-            let [position, length] = [1 << 30, 6000].map(|limit| 1 + u32::try_from(rng.below(limit)).unwrap());
+            let [position, length] = [1 << 30, 6000].map(|limit| u32::try_from(rng.below(limit)).unwrap());
             let space = frame.push(&marker, position..position + length);
             space.fill_with(|| rng.next_u64().to_be_bytes()[0]);
             written.push((marker, position, space.to_vec()));

@@ -8,7 +8,8 @@
 //!
 //! An append writes only its segment, in the page cache. A [`Commit`] then copies the new bytes of any number of segments into one
 //! checksummed `frame`, and writes that through to the disk. After a crash, `replay` writes them back before any log is recovered.
-//! Large appends skip the journal and sync their own segment, so they are written once.
+//! Large appends skip the journal and sync their own segment, so they are written once. An entry without bytes follows, which nobody waits for, because
+//! the entries also tell recovery [how far the log was durable](durable_end).
 //!
 //! The journal has two files. When one is full, the other takes its place, and [`Retire`] syncs the segments of the full one so
 //! that it can be overwritten. Overwriting needs no update of the file system's metadata, which makes it cheaper than an fsync. A commit
@@ -31,6 +32,7 @@
 //! | The next append is synced | 8 | |
 //! | Another is committed | 8 | 8: bytes 330..500 |
 
+pub(crate) mod durable_end;
 mod frame;
 pub(crate) mod marker;
 mod replay;
@@ -64,7 +66,7 @@ struct Shared {
     writer: std::sync::Mutex<Writer>,
 }
 
-/// The bytes of a segment that are not durable yet.
+/// The bytes of a segment that are not durable yet, if any. All earlier ones are.
 #[derive(Debug)]
 pub struct Entry {
     pub(crate) marker: Marker,

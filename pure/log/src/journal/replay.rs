@@ -4,10 +4,12 @@
 //! crash only repeats the replay.
 
 use crate::disk::dyn_disk::{DynDisk, DynFile};
-use crate::disk::{Disk, DiskError, DiskFile, DiskResult, Open, if_exists};
+use crate::disk::{Disk, DiskError, DiskFile, DiskResult, ErrorKind, Open, if_exists};
 use crate::journal::FILES;
+use crate::journal::durable_end::DurableEnd;
 use crate::journal::frame::{self, BLOCK_BYTES, FRAME_BYTES_MAX};
 use crate::journal::marker::{self, Marker};
+use crate::names;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -109,11 +111,17 @@ impl Contents {
         let Some(segment) = if_exists(disk.open(&marker.segment_path(), Open::Write))? else { return Ok(0) };
         let (mut length, mut lacked) = (segment.length()?, 0);
         let (mut wanted, mut found) = (Vec::new(), Vec::new());
-        for place in places {
+        let position = places.iter().map(|place| place.position + place.length).max().unwrap_or(0);
+        match disk.open(&DurableEnd { base: marker.base, position }.path(&marker.folder), Open::Create) {
+            // The log must be readable on a full disk.
+            Err(error) if error.kind == ErrorKind::Full => {}
+            created => drop(created?),
+        }
+        for place in places.iter().filter(|place| place.length > 0) {
             let position = u64::from(place.position);
-            // Bytes before it are lost through damage. Recovery must see where the file ends.
+            // Damage has taken the bytes before it. Without the index, recovery reads the segment and finds the hole.
             if position > length {
-                break;
+                disk.remove(&names::path(&marker.folder, marker.base, names::INDEX))?;
             }
             wanted.resize(place.length as usize, 0);
             found.resize(wanted.len(), 0);

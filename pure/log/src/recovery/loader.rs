@@ -4,7 +4,8 @@
 //! A segment can end below the base offset of the next for three reasons. Kafka's cleaner has dropped its last batches: the gap
 //! is kept, and marked (`gaps`), so that any gap that appears or widens later is damage. A power loss has taken its unsynced tail:
 //! the log ends there. Or records are lost, and recovery fails. Likewise, bytes that are not a batch are cut off only where a
-//! crash can have left them: a kill tears at most the last batch, and a power loss only what is above the recovery point.
+//! crash can have left them: a kill tears at most the last batch, and a power loss only what is above the recovery point
+//! and the journal's [durable end](crate::journal::durable_end).
 //! After a crash, a log that no other replica can repair also loses a last batch with a wrong checksum, unless that is a marker.
 
 use crate::arrivals::file::LastWrites;
@@ -368,7 +369,8 @@ impl<'a> Loader<'a> {
         let (base, end) = (current.segment.base, self.log.end);
         let marked_start = gaps::marked_start(self.dir, self.contents, next)?;
         let (marked, confirmed) = (marked_start.is_some(), self.audit.confirms(base..next));
-        let durable = marked || confirmed || trust != Trust::PowerLost || next <= recovery_point.max(cleaned_to);
+        let was_synced = next <= recovery_point.max(cleaned_to) || self.contents.was_durable(next, 0);
+        let durable = marked || confirmed || trust != Trust::PowerLost || was_synced;
         let was_longer = !confirmed && current.indexes.reach(base, end);
         // An old marker does not say where its gap begins, so it could hide the loss of the segment before it.
         let is_covered =
@@ -431,7 +433,10 @@ impl<'a> Loader<'a> {
         let (path, end, synced) = (log_path(self.dir, segment.base), self.log.end, self.recovery.recovery_point);
         self.refuse_legacy_messages(file, segment.base, position)?;
         // A power loss cannot explain the flaw: there was none, or this offset had been synced.
-        let is_durable = self.recovery.trust != Trust::PowerLost || end < synced;
+        let may_be_unwritten =
+            self.recovery.trust == Trust::PowerLost && !self.contents.was_durable(segment.base, position);
+        let is_durable = !may_be_unwritten || end < synced;
+        types::mark!("journal-shows-damage", self.recovery.trust == Trust::PowerLost && is_durable && end >= synced);
         // The previous batch may have a raised base offset. The one at `position` is then intact, although it is below `end`.
         let first = tail::header_at(file, position, length)?;
         let is_overlapped = match (flaw, &first) {
@@ -444,7 +449,7 @@ impl<'a> Loader<'a> {
             return Err(audit::loss(self.dir, segment.base, position, &what));
         }
         // A killed process leaves only an incomplete batch.
-        let is_torn = self.recovery.trust == Trust::PowerLost || matches!(flaw, None | Some(Invalid::Truncated { .. }));
+        let is_torn = may_be_unwritten || matches!(flaw, None | Some(Invalid::Truncated { .. }));
         // Without its marker, a transaction would share the outcome of its producer's next one.
         let is_marker = first.is_some_and(|it| it.attributes.is_control());
         let loses_marker = is_durable

@@ -47,7 +47,7 @@
 //!
 //! | Condition | Action |
 //! |---|---|
-//! | Damaged or missing records that the checkpoint does not show as synced, after a power loss | Ends the log there |
+//! | Damaged or missing records that neither the checkpoint nor the journal shows as durable, after a power loss | Ends the log there |
 //! | An unlisted segment | Quarantines it, unless it continues the log or is below the log start offset |
 //! | A segment that is missing, differs from the list or is corrupt; a batch that contradicts the epoch history | Fails for a repair. Without another copy, serves the other records. During a live migration, stays offline |
 //! | An only replica that is missing, or lacks synced records at its end | Stays offline |
@@ -342,13 +342,14 @@ impl Recovery {
         Ok(())
     }
 
-    /// Kafka's gaps and the accepted ones have their own markers now, so any new gap is a loss.
+    /// Kafka's gaps and the accepted ones have their own markers now, so any new gap is a loss. A durable end would be wrong after
+    /// a truncation.
     fn remove_markers(&self, log: &Log, contents: &Contents, report: &mut Report) -> Result<(), Error> {
-        for (name, exists) in [(names::INHERITED, contents.is_inherited), (names::ACCEPT_LOSS, contents.accepts_loss)] {
-            if exists {
-                self.disk.remove(&log.path_of(name))?;
-                self.disk.sync_folder(&self.identity.folder)?;
-            }
+        let named = [(names::INHERITED, contents.is_inherited), (names::ACCEPT_LOSS, contents.accepts_loss)];
+        let named = named.into_iter().filter(|(_, exists)| *exists).map(|(name, _)| log.path_of(name));
+        for path in named.chain(contents.durable_ends.iter().map(|end| end.path(&self.identity.folder))) {
+            self.disk.remove(&path)?;
+            self.disk.sync_folder(&self.identity.folder)?;
         }
         if contents.accepts_loss {
             let (start, end) = (log.start, log.end);

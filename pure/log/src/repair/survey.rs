@@ -544,7 +544,10 @@ impl Surveyor<'_> {
 
     /// After a power loss, whatever follows the first unsynced hole may be older than it.
     fn is_beyond_repair(&self) -> bool {
-        let is_unsynced = |hole: &Hole| hole.offsets.start >= self.recovery.recovery_point;
+        let is_unsynced = |hole: &Hole| {
+            hole.offsets.start >= self.recovery.recovery_point
+                && !self.contents.was_durable(hole.segment, hole.bytes.start)
+        };
         self.survey.holes.len() > HOLES_MAX
             || self.recovery.trust == Trust::PowerLost && self.survey.holes.last().is_some_and(is_unsynced)
     }

@@ -3,6 +3,7 @@
 use crate::disk::{Disk, DiskFile, Open};
 use crate::epoch_history::file::Serial;
 use crate::error::Error;
+use crate::journal::durable_end::DurableEnd;
 use crate::journal::marker::Marker;
 use crate::names;
 use crate::segment::PartitionDir;
@@ -31,6 +32,8 @@ pub(crate) struct Contents {
     pub has_epochs: bool,
     /// The files of the epoch history, in order.
     pub histories: Vec<Serial>,
+    /// One for each start since the last successful recovery.
+    pub durable_ends: Vec<DurableEnd>,
     pub has_arrivals: bool,
     pub has_unwritten_arrivals: bool,
     pub is_inherited: bool,
@@ -48,6 +51,11 @@ pub(crate) struct Contents {
 }
 
 impl Contents {
+    /// Whether the journal has shown that the byte at this position of a segment was durable.
+    pub(crate) fn was_durable(&self, base: Offset, position: u32) -> bool {
+        self.durable_ends.iter().any(|end| DurableEnd { base, position } < *end)
+    }
+
     /// Adds a segment that had no `.log` file, so that its other files stay.
     pub(crate) fn include(&mut self, base: Offset) {
         if let Err(at) = self.segments.binary_search(&base) {
@@ -78,7 +86,7 @@ pub(crate) fn clear(dir: PartitionDir<'_>, notes: &mut Vec<String>) -> Result<Co
         if let Some((base, "log.tmp")) = names::parse(name) {
             dir.disk.remove(&names::path(dir.path, base, names::REWRITTEN))?;
         }
-        let is_needed = is_deleted_log(name) || Serial::parse(name).is_some();
+        let is_needed = is_deleted_log(name) || Serial::parse(name).is_some() || DurableEnd::parse(name).is_some();
         if [names::DELETED, names::CLEANED, ".tmp"].iter().any(|suffix| name.ends_with(suffix)) && !is_needed {
             remove(name)?;
         } else if name == names::RECALL {
@@ -186,7 +194,10 @@ fn contents(dir: PartitionDir<'_>, notes: &mut Vec<String>) -> Result<Contents, 
                 contents.deleted.insert(base);
                 contents.deleted_files.push(name.clone());
             }
-            Some(_) => contents.histories.extend(Serial::parse(name)),
+            Some(_) => {
+                contents.histories.extend(Serial::parse(name));
+                contents.durable_ends.extend(DurableEnd::parse(name));
+            }
             None => match name.as_str() {
                 names::PARTITION_METADATA => contents.has_metadata = true,
                 names::LEADER_EPOCH_CHECKPOINT => contents.has_epochs = true,

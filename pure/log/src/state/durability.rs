@@ -35,12 +35,20 @@ pub(crate) struct Enrollment {
     pub position: u32,
 }
 
+/// An enrollment, and how much of its progress the journal knows.
+#[derive(Debug)]
+struct Enrolled {
+    current: Enrollment,
+    /// The end of the last entry.
+    recorded: u32,
+}
+
 #[derive(Debug, Default)]
 pub(crate) struct Durability {
     synced: Offset,
     durable: Offset,
     /// Most idle logs have none.
-    enrollment: Option<Box<Enrollment>>,
+    enrollment: Option<Box<Enrolled>>,
     generation: Generation,
     directory: Directory,
     epochs: EpochFile,
@@ -70,18 +78,29 @@ impl Durability {
     }
 
     pub(crate) fn enrollment(&self) -> Option<Enrollment> {
-        self.enrollment.as_deref().copied()
+        self.enrollment.as_ref().map(|it| it.current)
     }
 
     pub(crate) fn set_enrollment(&mut self, enrollment: Option<Enrollment>) {
-        self.enrollment = enrollment.map(Box::new);
+        self.enrollment = enrollment.map(|current| Box::new(Enrolled { current, recorded: 0 }));
     }
 
     /// The enrolled segment is durable up to `reached.position`, where the offset `end` begins.
     pub(crate) fn journaled(&mut self, reached: Enrollment, end: Offset) {
-        if let Some(current) = self.enrollment.as_mut().filter(|it| it.token == reached.token) {
+        if let Some(current) = self.enrollment.as_mut().map(|it| &mut it.current).filter(|it| it.token == reached.token)
+        {
             (current.position, self.durable) = (current.position.max(reached.position), self.durable.max(end));
         }
+    }
+
+    /// An entry that ends at `reached.position` is on its way to the journal.
+    pub(crate) fn record(&mut self, reached: Enrollment) {
+        self.enrollment.iter_mut().for_each(|it| it.recorded = reached.position);
+    }
+
+    /// Whether the journal has no entry behind the last sync.
+    pub(crate) fn has_unrecorded_sync(&self) -> bool {
+        self.enrollment.as_ref().is_some_and(|it| it.recorded < it.current.position)
     }
 
     pub(crate) fn generation(&self) -> Generation {

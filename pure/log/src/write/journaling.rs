@@ -28,12 +28,29 @@ impl Log {
     }
 
     /// The bytes that are not durable, if they fit the journal.
+    pub fn journal_entry(&mut self) -> Option<(Entry, Receipt)> {
+        let enrollment = self.durability.enrollment().filter(|_| self.fits_journal())?;
+        self.entry(enrollment, self.active_ref().bytes, self.end)
+    }
+
+    /// Whether the journal should learn that a sync has made more of the segment durable.
     #[must_use]
-    pub fn journal_entry(&self) -> Option<(Entry, Receipt)> {
-        let (enrollment, active) = (self.durability.enrollment().filter(|_| self.fits_journal())?, self.active_ref());
-        let bytes = enrollment.position..active.bytes;
-        let entry = Entry { marker: self.marker(enrollment), file: active.file.clone()?, bytes };
-        Some((entry, Receipt { enrollment: Enrollment { position: active.bytes, ..enrollment }, end: self.end }))
+    pub fn has_unrecorded_sync(&self) -> bool {
+        self.durability.has_unrecorded_sync() && !self.is_leaving_journal() && self.active_ref().file.is_some()
+    }
+
+    /// The entry without bytes that tells it.
+    pub fn sync_entry(&mut self) -> Option<(Entry, Receipt)> {
+        let enrollment = self.durability.enrollment().filter(|_| self.has_unrecorded_sync())?;
+        self.entry(enrollment, enrollment.position, self.durable_offset())
+    }
+
+    /// From the durable position up to `position`, where the offset `end` begins.
+    fn entry(&mut self, enrollment: Enrollment, position: u32, end: Offset) -> Option<(Entry, Receipt)> {
+        let (file, reached) = (self.active_ref().file.clone()?, Enrollment { position, ..enrollment });
+        self.durability.record(reached);
+        let entry = Entry { marker: self.marker(enrollment), file, bytes: enrollment.position..position };
+        Some((entry, Receipt { enrollment: reached, end }))
     }
 
     /// The entry of this receipt was committed. No effect if the log has left the journal since.

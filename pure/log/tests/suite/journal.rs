@@ -64,8 +64,12 @@ impl World {
         self.logs[at].sync_done(job.run()).unwrap();
     }
 
-    fn start_commit(&self) -> (Commit, Vec<(usize, Receipt)>) {
-        let entries = self.logs.iter().enumerate().filter_map(|(at, log)| Some((at, log.journal_entry()?)));
+    fn start_commit(&mut self) -> (Commit, Vec<(usize, Receipt)>) {
+        let entries = self
+            .logs
+            .iter_mut()
+            .enumerate()
+            .filter_map(|(at, log)| Some((at, log.journal_entry().or_else(|| log.sync_entry())?)));
         let (entries, receipts) = entries.map(|(at, (entry, receipt))| (entry, (at, receipt))).unzip();
         (self.journal.commit(entries), receipts)
     }
@@ -77,7 +81,8 @@ impl World {
     }
 
     fn commit(&mut self) -> Result<(), Refusal> {
-        self.finish_commit(self.start_commit()).result
+        let commit = self.start_commit();
+        self.finish_commit(commit).result
     }
 
     fn restart(&mut self, trust: Trust) {
@@ -88,18 +93,37 @@ impl World {
         self.journal = Journal::open(&DynDisk::new(&self.disk), 0).unwrap().0;
         for (at, recovery_point) in points.into_iter().enumerate() {
             self.journal.complete_replay(&identity(at).folder).unwrap();
-            let recovery = Recovery {
-                disk: DynDisk::new(&self.disk),
-                identity: identity(at),
-                config: config(),
-                now: Now::default(),
-                trust,
-                recovery_point,
-                start_offset: Offset::ZERO,
-                cleaned_to: Offset::ZERO,
-            };
+            let recovery = self.recovery(at, trust, recovery_point);
             self.logs.push(recovery.run(Evidence::default(), &SegmentList::default(), None).unwrap().0);
         }
+    }
+
+    fn recovery(&self, at: usize, trust: Trust, recovery_point: Offset) -> Recovery {
+        Recovery {
+            disk: DynDisk::new(&self.disk),
+            identity: identity(at),
+            config: config(),
+            now: Now::default(),
+            trust,
+            recovery_point,
+            start_offset: Offset::ZERO,
+            cleaned_to: Offset::ZERO,
+        }
+    }
+
+    /// Recovers an only replica without a checkpoint after a power loss. Returns its end and its unreadable offsets.
+    fn recover_despite_damage(&mut self) -> (i64, Vec<i64>) {
+        self.logs.clear();
+        self.disk.lose_power();
+        Journal::open(&DynDisk::new(&self.disk), 0).unwrap();
+        let (evidence, list) = (Evidence { is_only_replica: true, ..Evidence::default() }, SegmentList::default());
+        // The evidence outlasts a failed recovery and another power loss.
+        assert!(self.recovery(0, Trust::PowerLost, Offset::ZERO).run(evidence, &list, None).is_err());
+        self.disk.lose_power();
+        Journal::open(&DynDisk::new(&self.disk), 0).unwrap();
+        let (log, _) = self.recovery(0, Trust::PowerLost, Offset::ZERO).run_despite_damage(evidence, &list).unwrap();
+        assert!(self.disk.files().into_iter().all(|(path, _)| !path.contains("vltava_durable")));
+        (log.end_offset().0, log.damaged_offsets().iter().flat_map(|range| range.start.0..range.end.0).collect())
     }
 
     fn checksums(&self, at: usize) -> Vec<u32> {
@@ -214,11 +238,55 @@ fn a_replay_mends_a_flipped_leader_epoch() {
 }
 
 #[test]
+fn damage_before_a_journaled_record_is_no_torn_write() {
+    let mut world = World::enrolled(1);
+    world.commit().unwrap();
+    world.append(0, 10_000);
+    world.sync(0);
+    world.append(0, 10);
+    world.commit().unwrap();
+    world.disk.rot(SEGMENT, 5000, 1);
+    assert_eq!(world.recover_despite_damage(), (4, vec![2]));
+}
+
+#[test]
+fn damage_before_a_recorded_sync_is_no_torn_write() {
+    let mut world = World::new(1, 1);
+    for _ in 0..2 {
+        world.append(0, 10_000);
+        world.sync(0);
+    }
+    assert!(world.logs[0].has_unrecorded_sync());
+    world.commit().unwrap();
+    assert!(!world.logs[0].has_unrecorded_sync());
+    world.disk.rot(SEGMENT, 5000, 1);
+    assert_eq!(world.recover_despite_damage(), (2, vec![0]));
+}
+
+#[test]
+fn a_damaged_frame_costs_only_its_own_records() {
+    let mut world = World::new(1, 1);
+    world.append(0, 10);
+    world.sync(0);
+    let synced = world.disk.read_small(SEGMENT, 1000).unwrap();
+    for _ in 0..3 {
+        world.append(0, 10);
+        world.commit().unwrap();
+    }
+    // The power loss takes the last three records from the segment, and the first of them from the journal too.
+    let file = world.disk.open(SEGMENT, Open::Write).unwrap();
+    file.truncate(synced.len() as u64).and_then(|()| file.sync()).unwrap();
+    world.disk.rot(FILES[0], 60, 1);
+    assert_eq!(world.recover_despite_damage(), (4, vec![1]));
+}
+
+#[test]
 fn a_full_journal_refuses_commits_until_its_segments_are_synced() {
     let (mut world, mut jobs) = (World::enrolled(1), Vec::new());
     let refusal = (0..100).find_map(|_| {
         world.append(0, 10);
-        let done = world.finish_commit(world.start_commit());
+        let commit = world.start_commit();
+        let done = world.finish_commit(commit);
         jobs.extend(done.retire);
         done.result.err()
     });

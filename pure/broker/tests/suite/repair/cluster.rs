@@ -90,9 +90,10 @@ impl Cluster {
         self.disks[usize::try_from(node - 1).expect("a node id")][0] = MemoryDisk::new(99).named(ROOTS[0]);
     }
 
-    /// The files in the root of the log directory.
+    /// The files in the root of the log directory, apart from the journal.
     pub fn checkpoints(&self, node: i32) -> Files {
-        self.disk(node).files().into_iter().filter(|(path, _)| !path.contains('/')).collect()
+        let is_checkpoint = |path: &str| !path.contains('/') && !log::journal::FILES.contains(&path);
+        self.disk(node).files().into_iter().filter(|(path, _)| is_checkpoint(path)).collect()
     }
 
     pub fn restore(&self, node: i32, files: &Files) {
