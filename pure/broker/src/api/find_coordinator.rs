@@ -33,9 +33,7 @@ pub(crate) fn start(shard: &mut Shard, request: Request, body: FindCoordinatorRe
         return respond(shard, &request, key_type, keys, ErrorCode::COORDINATOR_NOT_AVAILABLE);
     }
     with_topic(shard, topic, move |shard, code| {
-        // Clients give up on errors that Kafka never returns here.
-        let is_temporary = matches!(code, ErrorCode::NONE | ErrorCode::NOT_CONTROLLER | ErrorCode::REQUEST_TIMED_OUT);
-        let failure = if is_temporary { ErrorCode::COORDINATOR_NOT_AVAILABLE } else { code };
+        let failure = if code.is_ok() { ErrorCode::COORDINATOR_NOT_AVAILABLE } else { code };
         let response = respond(shard, &request, key_type, keys, failure);
         shard.close_if_stale(request.slot.connection, response)
     })

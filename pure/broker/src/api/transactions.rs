@@ -97,7 +97,9 @@ pub(super) fn with_topic(
             Outcome::Controller(_) => ErrorCode::COORDINATOR_NOT_AVAILABLE,
             other => other.into_failure().0,
         };
-        then(shard, failure)
+        // Clients give up on errors that Kafka never returns for a coordinator.
+        let is_temporary = matches!(failure, ErrorCode::NOT_CONTROLLER | ErrorCode::REQUEST_TIMED_OUT);
+        then(shard, if is_temporary { ErrorCode::COORDINATOR_NOT_AVAILABLE } else { failure })
     })
 }
 
