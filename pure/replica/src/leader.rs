@@ -200,6 +200,10 @@ impl LeaderState {
         self.isr.len() < (config.min_insync_replicas as usize).min(self.followers.len() + 1)
     }
 
+    fn may_commit(&self, config: &Config) -> bool {
+        !self.is_under_min_isr(config) && !self.has_eligible
+    }
+
     /// Whether the default rule makes commits wait for the leader's disk.
     pub(crate) fn waits_for_disk(&self, config: &Config) -> bool {
         config.flush_messages.is_none()
@@ -288,9 +292,17 @@ impl Replica {
         let (Ok(log), Role::Leader(leading)) = (&self.log, &self.role) else { return };
         self.waiters.store(own_end(log));
         let own = leading.committable_end(log);
-        if !leading.is_under_min_isr(log.config()) && !leading.has_eligible {
+        if leading.may_commit(log.config()) {
             self.raise_high_watermark(leading.min_log_end(own));
         }
+    }
+
+    /// Where the high watermark would be without the wait for the leader's disk, if that is higher.
+    #[must_use]
+    pub fn end_awaiting_disk(&self) -> Option<Offset> {
+        let (Ok(log), Role::Leader(leading)) = (&self.log, &self.role) else { return None };
+        let end = leading.min_log_end(own_end(log));
+        (leading.may_commit(log.config()) && end > self.high_watermark.max(leading.committable_end(log))).then_some(end)
     }
 
     /// Tells a leader which of its followers are in another rack. Call it after `become_leader`.

@@ -21,6 +21,8 @@ pub(crate) enum Wait {
     LogStart { partition: TopicPartition, offset: Offset, until: Instant },
     /// A ListOffsets result that reveals the log start offset `start`, and waits for its checkpoint.
     DurableStart { partition: TopicPartition, start: Offset, listed: Box<Outcome>, until: Instant },
+    /// An operation that goes by the high watermark, and waits until the leader's disk no longer holds that back.
+    Disk { partition: TopicPartition, op: PartitionOp, until: Instant },
     /// A command that a coordinator holds (a join, a sync) or whose records are not committed yet.
     Coordinator,
     /// A share fetch that waits for records.

@@ -4,8 +4,8 @@
 
 use super::read_frame;
 use crate::{
-    AuditEvent, BootError, Booted, ConnId, Input, Job, Level, LinkId, MetricsSnapshot, Outbox, Output, Shard, Start,
-    Ticket,
+    AuditEvent, BootError, Booted, ConnId, Input, Job, JobClass, Level, LinkId, MetricsSnapshot, Outbox, Output, Shard,
+    Start, Ticket,
 };
 use bytes::Bytes;
 use std::collections::VecDeque;
@@ -40,6 +40,8 @@ pub struct Hold {
     pub checkpoints: bool,
     /// Nor do the jobs that load metadata snapshots.
     pub snapshot_loads: bool,
+    /// Nor do the journal's commits.
+    pub commits: bool,
     /// Refreshes of the schemas run, but their results wait like those of read jobs.
     pub schema_refreshes: bool,
 }
@@ -182,6 +184,7 @@ impl Driver {
     fn run_job(&mut self, shard: usize, ticket: Ticket, job: Job) {
         if self.hold.checkpoints && matches!(job, Job::Checkpoint(_))
             || self.hold.snapshot_loads && matches!(job, Job::LoadSnapshot(_))
+            || self.hold.commits && job.class() == JobClass::Commit
         {
             self.held_jobs.push((shard, ticket, job));
             return;

@@ -42,7 +42,7 @@ pub fn produce_record(
     brokers.exchange(node, 9, &produce_request(topic, partition, record)).responses[0].partition_responses[0].error_code
 }
 
-fn produce_request(topic: &str, partition: i32, (key, value): (Option<&str>, Option<&str>)) -> ProduceRequest {
+pub fn produce_request(topic: &str, partition: i32, (key, value): (Option<&str>, Option<&str>)) -> ProduceRequest {
     let mut builder = Builder::new(Template::default());
     builder.append(Timestamp(1_700_000_000_000), key.map(str::as_bytes), value.map(str::as_bytes), &[]);
     let data = PartitionProduceData {

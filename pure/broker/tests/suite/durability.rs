@@ -1,9 +1,12 @@
 //! When the copies of an acknowledged record become durable.
 
 use crate::brokers::Brokers;
-use crate::directories::{create, partitions, produce};
+use crate::directories::{create, partitions, produce, produce_request};
 use log::{DynDisk, MemoryDisk};
 use types::ErrorCode;
+use wire::delete_records_request::{DeleteRecordsPartition, DeleteRecordsTopic};
+use wire::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
+use wire::{DeleteRecordsRequest, ListOffsetsRequest, ProduceRequest};
 
 /// Whether the segments have `value` after each of several power losses, and a rollback to Kafka.
 fn is_durable(disk: &MemoryDisk, value: &str) -> bool {
@@ -63,5 +66,46 @@ fn an_isr_in_two_racks_waits_for_no_disk_until_it_shrinks_to_one() {
         if !is_in_one_rack {
             brokers.stop(3);
         }
+    }
+}
+
+/// An only replica with one durable record, and another that was acknowledged with `acks=1` while the journal is stalled.
+fn with_record_that_awaits_the_disk() -> Brokers {
+    let mut brokers = Brokers::start(1, 1, 1, &[]);
+    create(&mut brokers, "t", 1, 1);
+    assert_eq!(produce(&mut brokers, 1, "t", 0, "a"), ErrorCode::NONE);
+    brokers.holds_commits = true;
+    let request = ProduceRequest { acks: 1, ..produce_request("t", 0, (None, Some("b"))) };
+    assert_eq!(brokers.exchange(1, 9, &request).responses[0].partition_responses[0].base_offset, 1);
+    brokers
+}
+
+#[test]
+fn the_latest_offset_follows_an_acknowledged_record_unless_the_disk_stalls() {
+    let partitions = vec![ListOffsetsPartition { timestamp: -1, current_leader_epoch: -1, ..Default::default() }];
+    let topics = vec![ListOffsetsTopic { name: "t".into(), partitions, ..Default::default() }];
+    let list = ListOffsetsRequest { replica_id: -1, topics, ..Default::default() };
+    for (stall_ms, latest) in [(500, 2), (1100, 1)] {
+        let mut brokers = with_record_that_awaits_the_disk();
+        let client = brokers.connect_to_shard(1, 0);
+        brokers.send(client, 7, &list);
+        brokers.sleep_ms(stall_ms);
+        brokers.release_jobs();
+        brokers.sleep_ms(10);
+        assert_eq!(brokers.take::<ListOffsetsRequest>(client, 7).topics[0].partitions[0].offset, latest);
+    }
+}
+
+#[test]
+fn an_acknowledged_record_can_be_deleted_at_once() {
+    for offset in [2, -1] {
+        let mut brokers = with_record_that_awaits_the_disk();
+        let partitions = vec![DeleteRecordsPartition { offset, ..Default::default() }];
+        let topics = vec![DeleteRecordsTopic { name: "t".into(), partitions, ..Default::default() }];
+        let client = brokers.connect_to_shard(1, 0);
+        brokers.send(client, 2, &DeleteRecordsRequest { topics, timeout_ms: 60_000, ..Default::default() });
+        brokers.release_jobs();
+        brokers.sleep_ms(2000);
+        assert_eq!(brokers.take::<DeleteRecordsRequest>(client, 2).topics[0].partitions[0].low_watermark, 2);
     }
 }

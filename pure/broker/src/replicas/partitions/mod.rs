@@ -2,6 +2,7 @@
 
 mod cleaner_throttle;
 mod commits;
+mod disk_waits;
 mod epoch_waits;
 mod fetch;
 mod maintenance;
@@ -94,6 +95,7 @@ impl Replicas {
         to: ReplyTo,
     ) -> Poll<Outcome> {
         let Some(op) = self.delay_produce(context, partition, op, to) else { return Pending };
+        let Some(op) = self.hold_for_disk(context, partition, op, to) else { return Pending };
         self.perform_partition(context, partition, op, to)
     }
 

@@ -94,6 +94,11 @@ impl Replicas {
                 let outcome = self.hold_until_durable(context, partition, start, *listed, until, to);
                 return context.reply(to, outcome);
             }
+            Wait::Disk { partition, op, until } => {
+                context.cancel_timer(until, Deadline::Waiter(waiter));
+                let outcome = self.perform_partition(context, partition, op, to);
+                return context.reply(to, outcome);
+            }
             Wait::Warm { .. }
             | Wait::Coordinator
             | Wait::Share
@@ -176,6 +181,10 @@ impl Replicas {
                 self.cancel(partition, waiter);
                 refused(ErrorCode::OFFSET_NOT_AVAILABLE, "the log start offset is not checkpointed yet")
             }
+            Wait::Disk { partition, op, .. } => {
+                self.cancel(partition, waiter);
+                self.perform_partition(context, partition, op, to)
+            }
             Wait::LogStart { partition, offset, until } => {
                 self.perform_partition(context, partition, PartitionOp::AwaitLogStart { offset, until }, to)
             }
@@ -201,7 +210,9 @@ impl Replicas {
     pub(crate) fn forget_waits_of(&mut self, context: &mut Context, shard: ShardId, call: CallId) {
         for (waiter, waiting) in context.waits.take_call(shard, call) {
             match waiting.wait {
-                Wait::Produce { partition, deadline, .. } | Wait::DurableStart { partition, until: deadline, .. } => {
+                Wait::Produce { partition, deadline, .. }
+                | Wait::DurableStart { partition, until: deadline, .. }
+                | Wait::Disk { partition, until: deadline, .. } => {
                     context.cancel_timer(deadline, Deadline::Waiter(waiter));
                     self.cancel(partition, waiter);
                 }

@@ -59,6 +59,7 @@ pub struct Brokers {
     held: Option<(usize, Instant)>,
     holds_checkpoints: bool,
     pub holds_snapshot_loads: bool,
+    pub holds_commits: bool,
     /// Applies from each broker's next start on.
     pub schema_registry: Option<Arc<FakeRegistry>>,
     /// Its refreshes complete only through `finish_read`.
@@ -293,9 +294,9 @@ impl Brokers {
         self.holds_checkpoints = true;
     }
 
-    /// Runs the held checkpoints and snapshot loads, and returns their number.
+    /// Runs the held checkpoints, snapshot loads and commits, and returns their number.
     pub fn release_jobs(&mut self) -> usize {
-        (self.holds_checkpoints, self.holds_snapshot_loads) = (false, false);
+        (self.holds_checkpoints, self.holds_snapshot_loads, self.holds_commits) = (false, false, false);
         let count = self.drivers.iter_mut().flatten().map(Driver::release_jobs).sum();
         self.settle();
         count
@@ -371,6 +372,7 @@ impl Brokers {
             reads: self.slow_reader == Some(at + 1),
             checkpoints: self.holds_checkpoints,
             snapshot_loads: self.holds_snapshot_loads,
+            commits: self.holds_commits,
             schema_refreshes: self.holds_schema_refreshes,
         };
         let Some((shard, events)) = driver.step(now) else { return false };
