@@ -56,8 +56,8 @@ pub struct Takeover {
     /// Kafka's configuration file for this node. Leave it out in a drop-in image, to read the KAFKA_* variables
     #[arg(value_name = "SERVER.PROPERTIES")]
     config: Option<PathBuf>,
-    /// Import the metadata from ZooKeeper, which keeps its copy. With --back, write the latest metadata to Kafka's
-    /// znodes, or correct the controller listener name in the metadata log
+    /// Import the metadata from ZooKeeper, which keeps its copy. With --back, replay the journal, and write the latest
+    /// metadata to Kafka's znodes or correct the controller listener name in the metadata log
     #[arg(long)]
     apply: bool,
     /// With --apply: keep using ZooKeeper instead of migrating to KRaft

@@ -28,7 +28,7 @@ pub enum Severity {
     Warning,
 }
 
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Finding {
     pub severity: Severity,
     /// A stable name for automation.
@@ -232,7 +232,15 @@ fn of_settings(settings: &Settings) -> Vec<Finding> {
         .chain(ignored)
         .chain(review.differences.iter().map(ignored_setting))
         .chain(old_format)
+        .chain(no_fsync(settings, "log.flush.interval.messages"))
         .collect()
+}
+
+fn no_fsync(settings: &Settings, name: &str) -> Option<Finding> {
+    let count = value(settings, name).filter(|count| count.parse() != Ok(1))?;
+    let message =
+        format!("{name}={count} turns off the wait for the disk, so a power loss can lose acknowledged records");
+    Some(Warning.finding("no_fsync", message, "remove the setting"))
 }
 
 fn ignored_setting(setting: &Difference) -> Finding {
@@ -251,7 +259,12 @@ fn topic_differences(inventory: &Inventory) -> Vec<Finding> {
             all.entry(found).or_default().push(&topic.name);
         }
     }
-    all.into_iter().map(|(setting, topics)| ignored_setting(&setting).about("topic", &topics)).collect()
+    let ignored = all.into_iter().map(|(setting, topics)| ignored_setting(&setting).about("topic", &topics));
+    let unsynced = inventory.topics.iter().filter_map(|topic| {
+        let settings = topic.settings.as_ref().ok()?;
+        Some((no_fsync(settings, "flush.messages")?, &topic.name))
+    });
+    ignored.chain(group_by(unsynced).into_iter().map(|(finding, topics)| finding.about("topic", &topics))).collect()
 }
 
 fn min_isr(inventory: &Inventory) -> Vec<Finding> {

@@ -235,6 +235,21 @@ fn ignored_settings_are_named_if_they_would_change_behavior() {
 }
 
 #[test]
+fn settings_that_turn_off_the_wait_for_the_disk_are_named() {
+    check(
+        "12 settings log.flush.interval.messages=10000
+        topic a 123 123 flush.messages=5; topic b 123 123 flush.messages=5; topic c 123 123 flush.messages=1",
+        found,
+        expect![[r#"
+            12 settings log.flush.interval.messages=10000
+                warning no_fsync: nodes 1, 2: log.flush.interval.messages=10000 turns off the wait for the disk, so a power loss can lose acknowledged records
+            topic a 123 123 flush.messages=5; topic b 123 123 flush.messages=5; topic c 123 123 flush.messages=1
+                warning no_fsync: topics a, b: flush.messages=5 turns off the wait for the disk, so a power loss can lose acknowledged records
+        "#]],
+    );
+}
+
+#[test]
 fn uninspected_state_is_reported() {
     check(
         "2 down; 4 controller; 4 down

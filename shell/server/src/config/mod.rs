@@ -194,6 +194,14 @@ impl Config {
         let mut unused_in_file = Vec::from_iter(unused::inactive(&settings, &foreign, is_in_file));
         notes.extend(image.warnings);
         notes.extend(quorum::role_warning(&settings));
+        let flush_messages = setting!("log.flush.interval.messages");
+        if settings.has(flush_messages) && settings.get(flush_messages) != 1 {
+            notes.push(
+                "log.flush.interval.messages turns off the wait for the disk, so a power loss can lose acknowledged \
+                 records; remove it unless you intend that"
+                    .to_owned(),
+            );
+        }
         let (mut listeners, mut controllers) = listeners(&settings).map_err(|problem| vec![problem])?;
         let has_none_for_clients =
             listeners.is_empty() || !settings.has(setting!("listeners")) && options.peer_listen.is_some();
