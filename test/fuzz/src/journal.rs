@@ -29,6 +29,7 @@ pub fn run(rng: &mut Rng) {
         }
     }
     let intact = disk.read_small(SEGMENT, 1000).expect(WORKS);
+    let journaled = disk.read_small(FILES[0], usize::MAX).expect(WORKS);
     for _ in 0..rng.below(4) {
         memory.rot(FILES[0], 4096 * rng.below(2) + rng.below(120), rng.next_u64().to_be_bytes()[0]);
     }
@@ -40,4 +41,10 @@ pub fn run(rng: &mut Rng) {
     let replayed = disk.read_small(SEGMENT, 1000).expect(WORKS);
     let hole = kept..replayed[kept..].iter().position(|byte| *byte != 0).map_or(replayed.len(), |zeros| kept + zeros);
     assert!((0..replayed.len()).all(|at| hole.contains(&at) || replayed[at] == intact[at]));
+    // The journal lacks the first batch, which was synced.
+    if kept >= intact.len() / 3
+        && disk.read_small(FILES[0], usize::MAX).expect(WORKS).get(..8192) == journaled.get(..8192)
+    {
+        assert_eq!(replayed, intact);
+    }
 }

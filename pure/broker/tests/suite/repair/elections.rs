@@ -729,18 +729,20 @@ fn a_follower_finds_a_flipped_epoch_that_no_checkpoint_covers() {
 
 #[test]
 fn a_flipped_epoch_that_no_checkpoint_covers_is_repaired_after_a_power_loss_on_all_nodes() {
-    let (mut cluster, outdated) = change_epoch_after(25);
-    let (leader, followers) = (cluster.leader(), cluster.followers());
-    cluster.kill_all();
-    NODES.into_iter().for_each(|node| lose_new_epoch(&cluster, node, &outdated, (node == leader).then_some(26)));
-    // Only the damaged log has the last record.
-    for node in followers {
-        cut(&cluster, node, 29);
+    // The damaged log may have the only copy of the last record.
+    for has_only_copy in [false, true] {
+        let (mut cluster, outdated) = change_epoch_after(25);
+        let (leader, followers) = (cluster.leader(), cluster.followers());
+        cluster.kill_all();
+        NODES.into_iter().for_each(|node| lose_new_epoch(&cluster, node, &outdated, (node == leader).then_some(26)));
+        for node in followers.into_iter().filter(|_| has_only_copy) {
+            cut(&cluster, node, 29);
+        }
+        cluster.start_all(&NODES);
+        let findings = NODES.map(|node| cluster.repairs(node).findings);
+        assert_eq!(findings, NODES.map(|node| u64::from(node == leader)), "{}", cluster.lines.join("\n"));
+        cluster.assert_whole();
     }
-    cluster.start_all(&NODES);
-    let findings = NODES.map(|node| cluster.repairs(node).findings);
-    assert_eq!(findings, NODES.map(|node| (node == leader).into()), "{}", cluster.lines.join("\n"));
-    cluster.assert_whole();
 }
 
 #[test]
