@@ -294,7 +294,6 @@ impl<'a> Loader<'a> {
                 // Batches with the same flipped bit confirm each other, until an intact one returns into the gap before them.
                 let returns =
                     |it: &Found| self.audit.is_repairable() && found.header.base_offset < it.header.base_offset;
-                types::mark!("batch-returns-into-gap", self.behind_gap.is_none() && last_gap.filter(returns).is_some());
                 self.behind_gap = self.behind_gap.or(last_gap.filter(returns).map(|it| it.position));
                 return Ok(Some(why));
             }

@@ -104,7 +104,6 @@ impl Hole {
             self.filled_to(&offer, survey)
         };
         let to = to.filter(|_| offer.bytes > 0)?;
-        types::mark!("source-shows-raised-anchor", is_raised);
         types::mark!("hole-filled-without-anchor", salvaged.anchor.is_none());
         types::mark!(
             "hole-filled-beside-rewritten-anchor",

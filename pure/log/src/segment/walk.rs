@@ -80,7 +80,6 @@ impl Claimed {
         // A damaged base offset can have any value.
         let last = self.last.map(|it| it.header).filter(|it| (offsets.start..=offsets.end).contains(&it.base_offset));
         let by_last = last.is_some_and(|it| is_excess(it.next_offset().minus(offsets.end)));
-        types::mark!("last-damaged-header-shows-lowered-batch", by_last && !by_count);
         by_count || by_last
     }
 }

@@ -338,7 +338,6 @@ impl LogReport {
         let end = end.min(damaged.end_offset).min(self.end_offset);
         let intact_end = damaged.damage.iter().rev().fold(end, below_hole);
         let has_lower_epoch = damaged.has_lower_epoch_from(end, self);
-        types::mark!("lower-epoch-behind-a-hole-shows-divergence", has_lower_epoch && intact_end < end);
         !self.contains(damaged, intact_end) || has_lower_epoch
     }
 

@@ -259,7 +259,6 @@ impl Plan {
             self.end_round();
             return Next::Run(Action::Survey);
         }
-        types::mark!("patch-clears-neighbors", self.is_resurveyed && !survey.has_findings());
         let is_filled = survey.hole_after(Offset::ZERO).is_none() && !survey.has_unlocated_damage();
         // After two failed repairs, copying the leader is safer. Without a leader, it tries a third and keeps the last attempt for a copy.
         let fills_max = if has_peers && state.leader.is_none() && !may_serve { ATTEMPTS_MAX - 1 } else { 2 };

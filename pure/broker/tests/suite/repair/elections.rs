@@ -760,3 +760,19 @@ fn a_flipped_epoch_is_repaired_while_the_third_replica_is_down() {
     cluster.assert_whole();
     assert_eq!(cluster.repairs(follower).findings, 1);
 }
+
+#[test]
+fn an_intact_batch_that_only_seemed_wrong_beside_damage_needs_no_other_copy() {
+    let mut cluster = Cluster::empty(true, &[]);
+    cluster.write(28);
+    cluster.kill_all();
+    for node in [2, 3] {
+        cut(&cluster, node, 26);
+    }
+    // Both base offsets rise, and the batch behind them then seems to be out of order.
+    for ((path, position), mask) in [24, 25].map(|offset| cluster.locate(1, offset)).into_iter().zip([64, 128]) {
+        cluster.disk(1).rot(&path, position + 7, mask);
+    }
+    cluster.start_all(&NODES);
+    cluster.assert_whole();
+}
