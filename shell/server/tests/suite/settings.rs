@@ -268,7 +268,7 @@ fn an_error_names_its_source_and_suggests_a_setting() {
 #[test]
 fn a_flush_interval_that_turns_off_the_wait_for_the_disk_produces_a_warning() {
     for (count, warns) in [(10_000, true), (1, false)] {
-        let notes = Given::new().file("flush", &format!("log.flush.interval.messages={count}\n")).read().notes;
+        let notes = Given::new().file("flush", format!("log.flush.interval.messages={count}\n")).read().notes;
         assert_eq!(notes.concat().contains("turns off the wait for the disk"), warns, "{notes:?}");
     }
 }
