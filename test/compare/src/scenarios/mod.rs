@@ -29,11 +29,14 @@ use wire::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
 use wire::metadata_request::MetadataRequestTopic;
 use wire::offset_fetch_request::OffsetFetchRequestGroup;
 use wire::{
-    CreateTopicsRequest, DeleteTopicsRequest, FindCoordinatorRequest, ListOffsetsRequest, MetadataRequest,
-    OffsetFetchRequest,
+    CreateTopicsRequest, DeleteTopicsRequest, FindCoordinatorRequest, ListOffsetsRequest, ListOffsetsResponse,
+    MetadataRequest, OffsetFetchRequest, ProduceRequest,
 };
 
 pub type Scenario = fn(&mut Side, &mut Dice);
+
+/// With this replica id, the latest offset is the log end offset instead of the high watermark.
+const DEBUGGING_REPLICA_ID: i32 = -2;
 
 /// The scenario that restarts the brokers.
 pub const RELOADS: &str = "reloads";
@@ -89,19 +92,33 @@ fn wait_for_topic(side: &mut Side, name: &Text, partitions: i32) {
     side.wait_until(12, &request, |response| {
         response.topics.iter().all(|topic| topic.error_code.is_ok() && topic.partitions.len() == count)
     });
-    let partition = |partition_index| ListOffsetsPartition { partition_index, timestamp: -1, ..Default::default() };
-    let topic = ListOffsetsTopic {
-        name: name.clone(),
-        partitions: (0..partitions).map(partition).collect(),
-        ..ListOffsetsTopic::default()
-    };
-    let offsets = ListOffsetsRequest { replica_id: -1, topics: vec![topic], ..ListOffsetsRequest::default() };
-    side.wait_until(7, &offsets, |response| {
+    side.wait_until(7, &latest_offsets(name, 0..partitions), |response| {
         response.topics.iter().flat_map(|topic| &topic.partitions).all(|partition| partition.error_code.is_ok())
     });
     if let Some(response) = side.call_unrecorded(12, &request) {
         response.topics.iter().for_each(|topic| side.learn_topic(name, topic.topic_id));
     }
+}
+
+/// Waits until consumers see what a request with `acks=1` has written. Vltava's high watermark waits for the disk.
+fn wait_for_commit(side: &mut Side, request: &ProduceRequest) {
+    let ends = |response: &ListOffsetsResponse| {
+        Vec::from_iter(response.topics.iter().flat_map(|topic| &topic.partitions).map(|partition| partition.offset))
+    };
+    for topic in request.topic_data.iter().filter(|_| request.acks == 1) {
+        let committed = latest_offsets(&topic.name, topic.partition_data.iter().map(|partition| partition.index));
+        let appended = ListOffsetsRequest { replica_id: DEBUGGING_REPLICA_ID, ..committed.clone() };
+        if let Some(appended) = side.call_unrecorded(7, &appended) {
+            side.wait_until(7, &committed, |response| ends(response) == ends(&appended));
+        }
+    }
+}
+
+fn latest_offsets(name: &Text, partitions: impl Iterator<Item = i32>) -> ListOffsetsRequest {
+    let partition = |partition_index| ListOffsetsPartition { partition_index, timestamp: -1, ..Default::default() };
+    let topic =
+        ListOffsetsTopic { name: name.clone(), partitions: partitions.map(partition).collect(), ..Default::default() };
+    ListOffsetsRequest { replica_id: -1, topics: vec![topic], ..ListOffsetsRequest::default() }
 }
 
 /// Deletes a topic at the end of its scenario.

@@ -1,6 +1,6 @@
 //! Produces every kind of batch to topics with unusual configurations, and fetches them with varying limits.
 
-use super::{PAST_MS, drop_topic, make_topic};
+use super::{PAST_MS, drop_topic, make_topic, wait_for_commit};
 use crate::batches::Batch;
 use crate::random::Dice;
 use crate::side::Side;
@@ -106,6 +106,7 @@ pub(super) fn produce(side: &mut Side, dice: &mut Dice, to: &To) {
         ..ProduceRequest::default()
     };
     side.call(version, &request);
+    wait_for_commit(side, &request);
     // With LogAppendTime, this gives each batch a different timestamp.
     std::thread::sleep(Duration::from_millis(2));
 }

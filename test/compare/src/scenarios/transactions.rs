@@ -1,6 +1,6 @@
 //! Transactions of old and new clients: begin, commit, abort, retry and describe, by current and fenced producers.
 
-use super::{PAST_MS, drop_topic, make_topic, wait_for_coordinator};
+use super::{PAST_MS, drop_topic, make_topic, wait_for_commit, wait_for_coordinator};
 use crate::batches::{Batch, Record};
 use crate::random::Dice;
 use crate::side::Side;
@@ -299,6 +299,7 @@ fn produce(side: &mut Side, dice: &mut Dice, scenario: &mut Scenario) {
     };
     settle(side, scenario);
     let response = call_with_retries(side, version, &request, code);
+    wait_for_commit(side, &request);
     let known = [Some(&mut scenario.current), scenario.former.as_mut()].into_iter().flatten();
     if response.is_some_and(|response| code(&response).is_ok()) {
         for known in known.filter(|known| (known.id, known.epoch) == (producer.id, producer.epoch)) {
