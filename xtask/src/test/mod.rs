@@ -228,6 +228,7 @@ fn run_tiers(options: &[String]) -> Result<(), String> {
 }
 
 fn report(sum: &Tally) -> Result<(), String> {
+    sum.excerpts.iter().for_each(|line| println!("== failed: {line}"));
     println!("{} passed, {} failed, {} skipped", sum.passed, sum.failed, sum.skipped);
     if sum.failed == 0 { Ok(()) } else { Err(format!("these steps failed:\n{}", sum.failed_steps.join("\n"))) }
 }

@@ -1,9 +1,13 @@
 //! Runs test commands as child processes, and counts the results in their output.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, VecDeque};
 use std::io::{BufRead, BufReader};
 use std::process::{Command, Stdio};
 use std::time::Instant;
+
+/// How many lines of a failed step are repeated at the end of the run, and how many characters of each.
+const EXCERPT_LINES: usize = 15;
+const EXCERPT_CHARS: usize = 240;
 
 /// The results of one or more steps.
 #[derive(Default)]
@@ -12,6 +16,8 @@ pub struct Tally {
     pub failed: u64,
     pub skipped: u64,
     pub failed_steps: Vec<String>,
+    /// The lines of the failed steps that name a failure, and their last lines.
+    pub excerpts: Vec<String>,
 }
 
 impl Tally {
@@ -20,6 +26,7 @@ impl Tally {
         self.failed += other.failed;
         self.skipped += other.skipped;
         self.failed_steps.extend(other.failed_steps);
+        self.excerpts.extend(other.excerpts);
     }
 }
 
@@ -67,10 +74,15 @@ pub fn run(mut command: Command, print: &mut dyn FnMut(&str)) -> Result<Tally, S
     let output = child.stdout.take().expect("stdout is piped");
     let mut tally = Tally::default();
     let (mut is_cargo_test, mut skipped_tests) = (false, BTreeSet::new());
+    let (mut failures, mut last) = (Vec::new(), VecDeque::new());
     for line in BufReader::new(output).split(b'\n') {
         let line = line.map_err(|error| format!("cannot read its output: {error}"))?;
         let line = String::from_utf8_lossy(&line);
         print(&line);
+        last.push_back(String::from_iter(line.chars().take(EXCERPT_CHARS)));
+        if last.len() > EXCERPT_LINES {
+            failures.extend(last.pop_front().filter(|line| names_failure(line) && failures.len() < EXCERPT_LINES));
+        }
         is_cargo_test |= line.starts_with("test result: ");
         skipped_tests.extend(skipped_test(&line).map(str::to_owned));
         tally.add(result(&line));
@@ -84,7 +96,14 @@ pub fn run(mut command: Command, print: &mut dyn FnMut(&str)) -> Result<Tally, S
         (true, 0) if tally.passed + tally.skipped == 0 && !is_cargo_test => tally.passed = 1,
         _ => {}
     }
+    if tally.failed > 0 {
+        tally.excerpts.extend(failures.into_iter().chain(last));
+    }
     Ok(tally)
+}
+
+fn names_failure(line: &str) -> bool {
+    ["FAIL", "panicked at", "not ok "].iter().any(|word| line.contains(word))
 }
 
 /// The name in a line of `vltava_process::skip`. The test harness counts that test as passed.
@@ -121,6 +140,15 @@ mod tests {
             let tally =
                 run(shell(&format!("echo '{output}'"), "0").expect("it has a path"), &mut |_| {}).expect("sh runs");
             assert_eq!((tally.passed, tally.skipped), expected);
+        }
+    }
+
+    #[test]
+    fn a_failed_step_keeps_its_failures_and_its_last_lines() {
+        for (status, expected) in [(0, &[][..]), (1, &["test a ... FAILED", "86"])] {
+            let step = shell(&format!("echo 'test a ... FAILED'; seq 100; exit {status}"), "0").expect("it has a path");
+            let tally = run(step, &mut |_| {}).expect("sh runs");
+            assert_eq!(Vec::from_iter(tally.excerpts.iter().take(2)), expected);
         }
     }
 
