@@ -15,6 +15,9 @@ use types::{Instant, NodeId, Offset, TopicPartition};
 const SAMPLED_MAX: usize = 64;
 /// Kafka's default `replica.fetch.wait.max.ms`, which the demotion timeout allows for.
 const USUAL_FETCH_WAIT_MS: u64 = 500;
+/// A sound disk can take this long for an fsync while it writes back, so only the time beyond it is a stall. With the
+/// default demotion timeout, a disk that completes no fsync is still bypassed within 3 s.
+const USUAL_FSYNC_MS: u64 = 1_000;
 
 #[derive(Default)]
 pub(crate) struct StallSamples {
@@ -49,12 +52,13 @@ impl StallSamples {
         followers.chain(disks.map(|since| Stall { node: context.node.id, since, on: Awaited::Disk })).collect()
     }
 
+    /// When the longest wait for an fsync becomes a stall.
     fn sample_syncs(&mut self, now: Instant, table: &Table, sampled: &BTreeSet<TopicPartition>) -> Option<Instant> {
         let synced = |partition: TopicPartition| table.peek(partition)?.awaited_sync();
         let waiting = self.sync.filter(|(partition, offset, _)| synced(*partition) == Some(*offset));
         let next = waiting.or_else(|| sampled.iter().find_map(|it| Some((*it, synced(*it)?, now))));
         self.sync = next;
-        next.map(|(.., since)| since)
+        next.map(|(.., since)| since.plus_ms(USUAL_FSYNC_MS))
     }
 }
 

@@ -74,7 +74,7 @@ fn with_record_that_awaits_the_disk() -> Brokers {
     let mut brokers = Brokers::start(1, 1, 1, &[]);
     create(&mut brokers, "t", 1, 1);
     assert_eq!(produce(&mut brokers, 1, "t", 0, "a"), ErrorCode::NONE);
-    brokers.holds_commits = true;
+    brokers.slow_committer = Some(1);
     let request = ProduceRequest { acks: 1, ..produce_request("t", 0, (None, Some("b"))) };
     assert_eq!(brokers.exchange(1, 9, &request).responses[0].partition_responses[0].base_offset, 1);
     brokers

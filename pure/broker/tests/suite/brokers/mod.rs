@@ -59,7 +59,8 @@ pub struct Brokers {
     held: Option<(usize, Instant)>,
     holds_checkpoints: bool,
     pub holds_snapshot_loads: bool,
-    pub holds_commits: bool,
+    /// A broker whose journal commits complete only through `release_jobs`.
+    pub slow_committer: Option<usize>,
     /// Applies from each broker's next start on.
     pub schema_registry: Option<Arc<FakeRegistry>>,
     /// Its refreshes complete only through `finish_read`.
@@ -296,7 +297,7 @@ impl Brokers {
 
     /// Runs the held checkpoints, snapshot loads and commits, and returns their number.
     pub fn release_jobs(&mut self) -> usize {
-        (self.holds_checkpoints, self.holds_snapshot_loads, self.holds_commits) = (false, false, false);
+        (self.holds_checkpoints, self.holds_snapshot_loads, self.slow_committer) = (false, false, None);
         let count = self.drivers.iter_mut().flatten().map(Driver::release_jobs).sum();
         self.settle();
         count
@@ -372,7 +373,7 @@ impl Brokers {
             reads: self.slow_reader == Some(at + 1),
             checkpoints: self.holds_checkpoints,
             snapshot_loads: self.holds_snapshot_loads,
-            commits: self.holds_commits,
+            commits: self.slow_committer == Some(at + 1),
             schema_refreshes: self.holds_schema_refreshes,
         };
         let Some((shard, events)) = driver.step(now) else { return false };

@@ -2,11 +2,11 @@
 
 use super::{controller, health, layout, logged, start, start_with, stop_reasons, write_all};
 use crate::brokers::Brokers;
-use crate::directories::{partitions, produce};
+use crate::directories::{partitions, produce, produce_request};
 use crate::share_partitions::queue::{create_topic, message};
 use log::Disk;
 use types::ErrorCode;
-use wire::ReportConditionRequest;
+use wire::{ProduceRequest, ReportConditionRequest};
 
 const WHOLE: &str = "1:123 2:123 3:123";
 
@@ -57,6 +57,35 @@ fn a_broker_whose_disk_takes_no_appends_is_bypassed_as_a_follower_and_as_a_leade
         assert_eq!(layout(&mut brokers, 1), without);
         assert_eq!(logged(&brokers, &format!("demoting broker {victim}, because its disk is hung")), 1);
     }
+}
+
+#[test]
+fn slow_fsyncs_delay_writes_but_demote_nobody() {
+    for fsync_ms in [300, 900, 1900] {
+        let mut brokers = start(&[]);
+        for _ in 0..15_000 / fsync_ms {
+            let connection = brokers.connect_to_shard(2, 0);
+            brokers.slow_committer = Some(2);
+            brokers.send(connection, 9, &produce_request("t", 1, (None, Some("v"))));
+            brokers.sleep_ms(fsync_ms);
+            assert!(brokers.is_waiting(connection));
+            brokers.release_jobs();
+            brokers.sleep_ms(10);
+            let response = brokers.take::<ProduceRequest>(connection, 9);
+            assert_eq!(response.responses[0].partition_responses[0].error_code, ErrorCode::NONE);
+        }
+        assert_eq!((logged(&brokers, "demoting"), layout(&mut brokers, 1)), (0, WHOLE.to_owned()), "{fsync_ms} ms");
+    }
+}
+
+#[test]
+fn a_leader_whose_disk_completes_no_fsync_is_bypassed_within_three_seconds() {
+    let mut brokers = start(&[]);
+    brokers.slow_committer = Some(2);
+    let began = brokers.now.at;
+    assert_eq!(produce(&mut brokers, 2, "t", 1, "v"), ErrorCode::NOT_LEADER_OR_FOLLOWER);
+    assert!(brokers.now.at.ms_since(began) <= 3000, "{} ms", brokers.now.at.ms_since(began));
+    assert_eq!(logged(&brokers, "demoting broker 2, because its disk is hung"), 1);
 }
 
 #[test]
