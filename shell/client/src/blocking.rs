@@ -146,6 +146,10 @@ blocking!(Consumer {
     fn commit_sync(self: &Self) -> Result<(), Error>;
     fn commit(self: &Self, offsets: Offsets<impl Into<OffsetAndMetadata> + Clone>) -> Result<(), Error>;
     fn committed(self: &Self, partitions: impl IntoIterator<Item = TopicPartition>) -> Result<Offsets, Error>;
+    fn committed_with_metadata(
+        self: &Self,
+        partitions: impl IntoIterator<Item = TopicPartition>
+    ) -> Result<Offsets<OffsetAndMetadata>, Error>;
     fn seek(self: &Self, partition: TopicPartition, to: impl Into<OffsetAndMetadata>) -> Result<(), Error>;
     fn seek_to_beginning(self: &Self, partitions: impl IntoIterator<Item = TopicPartition>) -> Result<(), Error>;
     fn seek_to_end(self: &Self, partitions: impl IntoIterator<Item = TopicPartition>) -> Result<(), Error>;

@@ -72,7 +72,7 @@ pub use transactions::{
     ListedTransaction, TransactionState,
 };
 pub use usage::{DescribeUsage, RackBytes, Usage, UsageCounts, UsageDimension, UsageKey, UsageRow};
-pub use variants::{CommittedEpochs, Variant};
+pub use variants::{CommittedWithMetadata, Variant};
 pub use visibility::{FetchVisibility, Visibility};
 
 use crate::cluster::{Call, Cluster, Failure, Options, Target};

@@ -2,9 +2,9 @@
 
 use super::request::{AdminRequest, ApiError};
 use super::{CommittedOffsets, CreatePartitions, DescribeCluster, DescribeEligible, ListOffsets};
-use crate::{TopicPartition, consumer, discovery};
+use crate::{OffsetAndMetadata, TopicPartition, consumer, discovery};
 use std::collections::BTreeMap;
-use types::{LeaderEpoch, NodeId};
+use types::NodeId;
 use wire::create_partitions_request::CreatePartitionsAssignment;
 use wire::{Request, Response};
 
@@ -79,12 +79,12 @@ impl DescribeEligible {
     }
 }
 
-/// The leader epochs that a group committed with its offsets.
+/// A group's committed offsets with their leader epochs and metadata.
 #[derive(Clone, Debug)]
-pub struct CommittedEpochs(pub CommittedOffsets);
+pub struct CommittedWithMetadata(pub CommittedOffsets);
 
-impl AdminRequest for CommittedEpochs {
-    type Answer = BTreeMap<TopicPartition, LeaderEpoch>;
+impl AdminRequest for CommittedWithMetadata {
+    type Answer = BTreeMap<TopicPartition, OffsetAndMetadata>;
 
     fn request(&self) -> Request {
         self.0.request()
@@ -94,6 +94,6 @@ impl AdminRequest for CommittedEpochs {
         let Response::OffsetFetch(fetched) = &response else { return Err(ApiError::foreign()) };
         let (found, _) = consumer::read_committed_offsets(fetched, |id| self.0.topics.get(&id).cloned());
         self.0.read(response)?;
-        Ok(found.into_iter().map(|(partition, at)| (partition, at.epoch)).filter(|(_, epoch)| epoch.0 >= 0).collect())
+        Ok(found.into_iter().filter(|(_, commit)| commit.offset.0 >= 0).collect())
     }
 }

@@ -396,7 +396,11 @@ impl Consumer {
     pub fn commit<P: Into<OffsetAndMetadata>>(&mut self, now: Now, offsets: BTreeMap<TopicPartition, P>) -> u64 {
         let number = self.commits;
         self.commits += 1;
-        let offsets = offsets.into_iter().map(|(partition, offset)| (partition, offset.into())).collect();
+        let offsets: BTreeMap<TopicPartition, OffsetAndMetadata> =
+            offsets.into_iter().map(|(partition, offset)| (partition, offset.into())).collect();
+        for (partition, commit) in &offsets {
+            self.fetcher.store_metadata(partition, commit.offset, commit.metadata.clone());
+        }
         let mut context = Context { now, cluster: &mut self.cluster, events: &mut self.events };
         let commit = offsets::Commit { number: Some(number), offsets, retried_since: None, overtaken: BTreeSet::new() };
         match &mut self.group {

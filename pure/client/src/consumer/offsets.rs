@@ -42,6 +42,12 @@ impl From<Offset> for Position {
     }
 }
 
+impl From<&OffsetAndMetadata> for Position {
+    fn from(commit: &OffsetAndMetadata) -> Position {
+        Position { offset: commit.offset, epoch: commit.leader_epoch.unwrap_or(LeaderEpoch::NONE) }
+    }
+}
+
 #[derive(Debug)]
 pub struct Commit {
     /// `None` for an automatic commit.
@@ -126,27 +132,31 @@ pub fn fetch_request(
     }
 }
 
-/// Returns the committed position of each partition, and the last error. Newer brokers identify topics by id.
+/// Returns the commit of each partition, and the last error. Newer brokers identify topics by id.
 pub fn read_committed_offsets(
     response: &OffsetFetchResponse,
     by_id: impl Fn(TopicId) -> Option<Text>,
-) -> (Vec<(TopicPartition, Position)>, ErrorCode) {
+) -> (Vec<(TopicPartition, OffsetAndMetadata)>, ErrorCode) {
     let (mut found, mut code) = (Vec::new(), response.error_code);
-    let mut add = |name: &Text, index: i32, (offset, epoch): (i64, i32), error: ErrorCode| {
-        let position = Position { offset: Offset(offset), epoch: LeaderEpoch(epoch) };
-        if error.is_ok() { found.push((to_topic_partition(name, index), position)) } else { code = error }
+    let commit = |offset: i64, epoch: i32, metadata: &Option<Text>| OffsetAndMetadata {
+        offset: Offset(offset),
+        leader_epoch: (epoch >= 0).then_some(LeaderEpoch(epoch)),
+        metadata: metadata.as_ref().map(Text::detached).unwrap_or_default(),
+    };
+    let mut add = |name: &Text, index: i32, commit: OffsetAndMetadata, error: ErrorCode| {
+        if error.is_ok() { found.push((to_topic_partition(name, index), commit)) } else { code = error }
     };
     for topic in &response.topics {
         for one in &topic.partitions {
-            let position = (one.committed_offset, one.committed_leader_epoch);
-            add(&topic.name, one.partition_index, position, one.error_code);
+            let commit = commit(one.committed_offset, one.committed_leader_epoch, &one.metadata);
+            add(&topic.name, one.partition_index, commit, one.error_code);
         }
     }
     for topic in response.groups.iter().flat_map(|group| &group.topics) {
         let name = if topic.name.is_empty() { by_id(topic.topic_id) } else { Some(topic.name.clone()) };
         for (one, name) in topic.partitions.iter().zip(std::iter::repeat(name).map_while(|name| name)) {
-            let position = (one.committed_offset, one.committed_leader_epoch);
-            add(&name, one.partition_index, position, one.error_code);
+            let commit = commit(one.committed_offset, one.committed_leader_epoch, &one.metadata);
+            add(&name, one.partition_index, commit, one.error_code);
         }
     }
     let of_group = response.groups.iter().map(|group| group.error_code).find(|code| !code.is_ok());

@@ -1,8 +1,8 @@
 //! Processing that is independent of polls: stored offsets, and partitions that are read separately.
 
-use super::{ConsumedRecord, Consumer, Mode, TopicPartition};
+use super::{ConsumedRecord, Consumer, Mode, OffsetAndMetadata, TopicPartition};
 use std::collections::BTreeMap;
-use types::{Now, Offset};
+use types::{Now, Offset, Text};
 
 impl Consumer {
     /// From now on, it commits the stored offsets instead of the positions, also between polls. The records of earlier
@@ -30,6 +30,25 @@ impl Consumer {
     #[must_use]
     pub fn processed(&self) -> BTreeMap<TopicPartition, Offset> {
         self.fetcher.processed()
+    }
+
+    /// As `processed`, with the `commit_metadata` of these offsets.
+    #[must_use]
+    pub fn processed_with_metadata(&self) -> BTreeMap<TopicPartition, OffsetAndMetadata> {
+        self.fetcher.processed_with_metadata()
+    }
+
+    /// The metadata of a partition's commit, and the offset that it belongs to. At first it is the commit that the
+    /// assignment started from, and then that of the latest `commit` or `store_metadata`. `None` if it is empty, and
+    /// after a seek, a reset or a truncation.
+    #[must_use]
+    pub fn commit_metadata(&self, partition: &TopicPartition) -> Option<(Offset, Text)> {
+        self.fetcher.metadata(partition)
+    }
+
+    /// Sets the metadata that automatic commits of exactly this offset carry.
+    pub fn store_metadata(&mut self, partition: &TopicPartition, offset: Offset, metadata: Text) {
+        self.fetcher.store_metadata(partition, offset, metadata);
     }
 
     /// A number that is higher for each later assignment. `None` from the beginning of the partition's revocation.

@@ -3,7 +3,7 @@
 use super::Client;
 use crate::error::Error;
 use client::admin::*;
-use client::{ErrorCode, NodeId, Offset, Target, Text, TopicPartition};
+use client::{ErrorCode, NodeId, Offset, OffsetAndMetadata, Target, Text, TopicPartition};
 use std::collections::{BTreeMap, BTreeSet};
 
 impl Client {
@@ -80,18 +80,20 @@ impl Client {
     /// Returns a group's committed offsets for partitions that still exist. Classic, consumer and streams groups commit
     /// offsets; for share groups, see [`Client::share_offsets`].
     pub async fn committed_offsets(&self, group: impl Into<Text>) -> Result<BTreeMap<TopicPartition, Offset>, Error> {
-        self.committed_offsets_of(group.into(), false).await
+        let commits = self.commits_of(group.into(), false).await?;
+        Ok(commits.into_iter().map(|(partition, commit)| (partition, commit.offset)).collect())
     }
 
     /// With `is_stable`, waits for transactions with pending offset commits to complete.
-    pub(crate) async fn committed_offsets_of(
+    pub(crate) async fn commits_of(
         &self,
         group: Text,
         is_stable: bool,
-    ) -> Result<BTreeMap<TopicPartition, Offset>, Error> {
+    ) -> Result<BTreeMap<TopicPartition, OffsetAndMetadata>, Error> {
         let known = self.overview().await?.topics;
         let topics = known.iter().map(|topic| (topic.id, topic.name.clone())).collect();
-        let mut offsets = self.call_coordinator(&group.clone(), CommittedOffsets { group, is_stable, topics }).await?;
+        let request = CommittedWithMetadata(CommittedOffsets { group: group.clone(), is_stable, topics });
+        let mut offsets = self.call_coordinator(&group, request).await?;
         offsets.retain(|partition, _| {
             known.iter().any(|topic| topic.name == partition.0 && topic.partition(partition.1).is_some())
         });

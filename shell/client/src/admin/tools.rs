@@ -49,9 +49,8 @@ impl Client {
 
     /// The leader epochs that a group committed with its offsets.
     pub async fn committed_epochs(&self, group: Text) -> Result<BTreeMap<TopicPartition, LeaderEpoch>, Error> {
-        let topics = self.overview().await?.topics.into_iter().map(|topic| (topic.id, topic.name)).collect();
-        let offsets = CommittedOffsets { group: group.clone(), is_stable: false, topics };
-        self.call_coordinator(&group, CommittedEpochs(offsets)).await
+        let commits = self.commits_of(group, false).await?.into_iter();
+        Ok(commits.filter_map(|(partition, commit)| Some((partition, commit.leader_epoch?))).collect())
     }
 
     /// As `producers`, from the replicas on one broker.

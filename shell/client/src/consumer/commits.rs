@@ -15,7 +15,7 @@ impl Consumer {
     /// # Errors
     /// The same as [`Consumer::commit`].
     pub async fn commit_sync(&self) -> Result<(), Error> {
-        self.commit(self.shared.with(|state, _| state.engine.processed())?).await
+        self.commit(self.shared.with(|state, _| state.engine.processed_with_metadata())?).await
     }
 
     /// Marks the record at `offset` and all before it as processed. The next commit includes them. An offset that was not

@@ -83,7 +83,12 @@ impl ConsumerState {
         for (partition, offset) in self.engine.processed() {
             if is_selected(&partition) && self.engine.position(&partition) != Some(offset) {
                 self.on_seek(&partition);
+                let metadata = self.engine.commit_metadata(&partition);
                 self.engine.seek(now, &partition, Ok(offset.into()));
+                // Unlike the application's seek, this one does not mean to repeat what the metadata describes.
+                if let Some((offset, metadata)) = metadata {
+                    self.engine.store_metadata(&partition, offset, metadata);
+                }
             }
         }
     }

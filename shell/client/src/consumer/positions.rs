@@ -14,9 +14,7 @@ impl Consumer {
     /// [`Error::NotAssigned`] if the partition is not assigned. The other seek methods, `pause` and `resume` fail
     /// likewise.
     pub async fn seek(&self, partition: TopicPartition, to: impl Into<OffsetAndMetadata>) -> Result<(), Error> {
-        let OffsetAndMetadata { offset, leader_epoch, .. } = to.into();
-        let position = Position { offset, epoch: leader_epoch.unwrap_or(client::LeaderEpoch::NONE) };
-        self.seek_to([partition], Ok(position))
+        self.seek_to([partition], Ok(Position::from(&to.into())))
     }
 
     /// Seeks to the log start offset of each partition.
@@ -145,8 +143,17 @@ impl Consumer {
         &self,
         partitions: impl IntoIterator<Item = TopicPartition>,
     ) -> Result<BTreeMap<TopicPartition, Offset>, Error> {
+        let commits = self.committed_with_metadata(partitions).await?;
+        Ok(commits.into_iter().map(|(partition, commit)| (partition, commit.offset)).collect())
+    }
+
+    /// Like [`Consumer::committed`], with the leader epoch and the metadata of each commit.
+    pub async fn committed_with_metadata(
+        &self,
+        partitions: impl IntoIterator<Item = TopicPartition>,
+    ) -> Result<BTreeMap<TopicPartition, OffsetAndMetadata>, Error> {
         self.check_group()?;
-        let mut all = self.client.committed_offsets_of(self.group.clone().unwrap_or_default(), true).await?;
+        let mut all = self.client.commits_of(self.group.clone().unwrap_or_default(), true).await?;
         Ok(partitions.into_iter().filter_map(|partition| all.remove_entry(&partition)).collect())
     }
 }

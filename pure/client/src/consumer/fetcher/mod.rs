@@ -12,7 +12,7 @@ mod responses;
 use super::buffer::{Buffer, ConsumedRecord, Ends, Position};
 use super::fetch_session::{FetchSession, FetchTarget};
 use super::notices::{Notices, Streak};
-use super::{ConsumerEvent, ConsumerOptions, TopicPartition, partitions_of};
+use super::{ConsumerEvent, ConsumerOptions, OffsetAndMetadata, TopicPartition, partitions_of};
 use crate::admin::OffsetSpec;
 use crate::cluster::Call;
 use std::collections::{BTreeMap, VecDeque};
@@ -80,6 +80,8 @@ struct PartitionState {
     assignment: u64,
     /// The first offset that was polled and may not be processed yet.
     stored: Option<Offset>,
+    /// The metadata of a commit of this offset. It may describe later records, so moving the position discards it.
+    metadata: Option<(Offset, Text)>,
     state: State,
     /// The next offset to return from a poll. Meaningless until it has been looked up.
     position: Position,
@@ -118,6 +120,7 @@ impl PartitionState {
     /// Gives up a position that is not in the log.
     fn reset(&mut self, reset: AutoOffsetReset) {
         self.reset_from = Some(self.position.offset);
+        self.metadata = None;
         self.state = State::Unknown(reset);
     }
 
@@ -289,6 +292,26 @@ impl Fetcher {
         };
         // A partition that is stuck without an offset has nothing to commit.
         self.positions().into_iter().map(offset).filter(|(_, offset)| *offset >= Offset::ZERO).collect()
+    }
+
+    /// As `processed`, with the metadata that belongs to these offsets.
+    pub fn processed_with_metadata(&self) -> BTreeMap<TopicPartition, OffsetAndMetadata> {
+        let commit = |(partition, offset): (TopicPartition, Offset)| {
+            let known = self.metadata(&partition).filter(|(at, _)| *at == offset);
+            let metadata = known.map(|(_, metadata)| metadata).unwrap_or_default();
+            (partition, OffsetAndMetadata { metadata, ..offset.into() })
+        };
+        self.processed().into_iter().map(commit).collect()
+    }
+
+    pub fn metadata(&self, partition: &TopicPartition) -> Option<(Offset, Text)> {
+        self.states.get(partition)?.metadata.clone()
+    }
+
+    pub fn store_metadata(&mut self, partition: &TopicPartition, offset: Offset, metadata: Text) {
+        if let Some(state) = self.states.get_mut(partition) {
+            state.metadata = (!metadata.is_empty()).then_some((offset, metadata));
+        }
     }
 
     /// Returns false if the partition is not assigned.

@@ -169,7 +169,7 @@ impl Fetcher {
             (_, Some(end)) => {
                 let (from, to) = (partition_state.position.offset, end.offset);
                 self.notices.push(ConsumerNotice::Truncated { partition: partition.clone(), from, to });
-                partition_state.position = end;
+                (partition_state.position, partition_state.metadata) = (end, None);
                 partition_state.mark_validated();
             }
             (reset, None) => partition_state.reset(reset),

@@ -64,12 +64,9 @@ impl Group {
     /// Restarts the interval, and returns the processed offsets if there are any to commit.
     pub(super) fn prepare_auto_commit(&mut self, now: Instant, fetcher: &Fetcher) -> Option<Commit> {
         self.next_auto_commit = now.plus_ms(self.options.auto_commit_ms?);
-        let positions = fetcher.processed().into_iter();
+        let mut offsets = fetcher.processed_with_metadata();
         let is_owned = |partition: &TopicPartition| self.is_manual || self.owned.contains(partition);
-        let owned =
-            positions.filter(|(partition, _)| is_owned(partition) && !self.awaiting_offsets.contains(partition));
-        let offsets: BTreeMap<TopicPartition, OffsetAndMetadata> =
-            owned.map(|(partition, offset)| (partition, offset.into())).collect();
+        offsets.retain(|partition, _| is_owned(partition) && !self.awaiting_offsets.contains(partition));
         let may_commit = !offsets.is_empty() && (self.is_manual || self.generation >= 0);
         may_commit.then(|| Commit { number: None, offsets, retried_since: None, overtaken: BTreeSet::new() })
     }
@@ -118,11 +115,12 @@ impl Group {
     ) -> ErrorCode {
         let by_id = |id| context.cluster.topic_by_id(id).map(|known| known.name.clone());
         let (found, code) = offsets::read_committed_offsets(response, by_id);
-        for (partition, position) in found {
-            let position = Some(position).filter(|position| position.offset >= Offset::ZERO);
+        for (partition, commit) in found {
+            let position = Some(Position::from(&commit)).filter(|position| position.offset >= Offset::ZERO);
             if !self.start(fetcher, &partition, position) {
                 continue;
             }
+            fetcher.store_metadata(&partition, commit.offset, commit.metadata);
             let committed = position.map(|position| position.offset);
             context.events.push_back(ConsumerEvent::Found { partition: partition.clone(), committed, asked_at });
             if let Some(Position { epoch, .. }) = position {
