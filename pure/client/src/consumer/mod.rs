@@ -267,6 +267,7 @@ impl Consumer {
         }
         if !polled.is_empty() {
             self.end_poll(now);
+            self.group.iter_mut().for_each(Group::on_records_returned);
         }
         if has_room {
             self.drive(now);
@@ -293,7 +294,10 @@ impl Consumer {
             let Some(PartitionRecords { spot: partition, mut records, .. }) = consumed else { break };
             next = records.pop().map(|record| (partition, record));
         }
-        self.metrics.records += u64::from(next.is_some());
+        if next.is_some() {
+            self.metrics.records += 1;
+            self.group.iter_mut().for_each(Group::on_records_returned);
+        }
         if has_room {
             self.drive(now);
         }

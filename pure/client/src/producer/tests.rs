@@ -309,7 +309,7 @@ impl Fake {
     }
 
     fn offsets(&mut self) {
-        let group = GroupMetadata { group_id: "g".into(), generation: 3, member_id: "m".into(), instance_id: None };
+        let group = GroupMetadata { generation: 3, member_id: "m".into(), ..GroupMetadata::without_member("g".into()) };
         let offsets = BTreeMap::from([((TOPIC, PartitionIndex(0)), Offset(5).into())]);
         if let Err(error) = self.engine.send_offsets(self.now(), offsets, group) {
             self.print(format_args!("  offsets: {}", summary::<()>(&Err(error))));

@@ -291,6 +291,9 @@ impl Consumer {
     /// Returns the group membership for
     /// [`Producer::send_offsets_to_transaction`](crate::Producer::send_offsets_to_transaction), or `None` without
     /// `group.id`.
+    ///
+    /// It fails the transaction if a partition was revoked or lost after the last records were returned, even if the
+    /// consumer has rejoined since. If a transaction spans several polls, call this after the first that returns records.
     pub fn group_metadata(&self) -> Result<Option<GroupMetadata>, Error> {
         self.shared.with(|state, _| state.engine.group_metadata())
     }

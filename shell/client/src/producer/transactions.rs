@@ -43,6 +43,10 @@ impl Producer {
 
     /// Adds consumer offsets to the transaction, so that they commit or abort with it. Each is the offset of the next
     /// record to consume. Once this future has been polled, cancelling it does not withdraw them.
+    ///
+    /// # Errors
+    /// An error for which [`Error::is_rebalance`] holds if the consumer no longer owns one of the partitions. The
+    /// transaction can then only be aborted.
     pub async fn send_offsets_to_transaction(
         &self,
         offsets: BTreeMap<TopicPartition, OffsetAndMetadata>,

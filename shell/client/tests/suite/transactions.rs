@@ -39,7 +39,7 @@ async fn commits_and_aborts(client: &Client, bootstrap: &str) -> Result<(), Erro
     producer.init_transactions().await?;
     let outside = producer.send(record(0, "x")).await.expect_err("no transaction is open");
     assert!(outside.to_string().contains("begin one before sending"), "{outside}");
-    let group = GroupMetadata { group_id: readers(), generation: -1, member_id: "".into(), instance_id: None };
+    let group = GroupMetadata::without_member(readers());
     for (offset, commits) in [(5, true), (6, false), (7, true)] {
         producer.begin_transaction()?;
         let stored = producer.send(record(0, "a")).await?;

@@ -267,8 +267,7 @@ impl Writer {
 
     async fn commit(&self, group: &str, name: &TopicPartition, offset: i64, metadata: Text) -> Attempt<()> {
         let offsets = [(name.clone(), OffsetAndMetadata { offset: Offset(offset), leader_epoch: None, metadata })];
-        let group =
-            GroupMetadata { group_id: group.into(), generation: -1, member_id: Text::default(), instance_id: None };
+        let group = GroupMetadata::without_member(group.into());
         self.producer.with(|it, now| it.send_offsets(now, offsets.into(), group)).map_err(text)?;
         self.producer.until(|it, _| it.poll_offsets().map_or(Poll::Pending, Poll::Ready)).await.1.map_err(text)?;
         let ending = if self.run.runtime.one_in(8) { Ending::Abort } else { Ending::Commit };

@@ -52,6 +52,17 @@ pub struct GroupMetadata {
     pub member_id: Text,
     /// `group.instance.id`
     pub instance_id: Option<Text>,
+    /// The only partitions whose offsets may be committed, or `None` for a consumer that does not subscribe. The
+    /// coordinator cannot check this: it accepts any offsets from a current member, and from one without a generation.
+    pub partitions: Option<BTreeSet<TopicPartition>>,
+}
+
+impl GroupMetadata {
+    /// For committing a group's offsets without being its member. Nothing fences such a commit.
+    #[must_use]
+    pub fn without_member(group_id: Text) -> GroupMetadata {
+        GroupMetadata { group_id, generation: -1, member_id: Text::default(), instance_id: None, partitions: None }
+    }
 }
 
 /// The state of one group member.
@@ -74,6 +85,11 @@ pub struct Group {
     /// release.
     surplus: BTreeSet<TopicPartition>,
     revoking: BTreeSet<TopicPartition>,
+    /// The partitions that were revoked or lost since records were last returned. The application may still hold records
+    /// of them, which another member may have processed even if this one owns them again.
+    interrupted: BTreeSet<TopicPartition>,
+    /// The application has subscribed, and has not assigned partitions itself since.
+    has_subscribed: bool,
     /// The last assignment, kept even after its revocation.
     previous: BTreeSet<TopicPartition>,
     previous_generation: i32,
@@ -118,7 +134,7 @@ impl Group {
 
     pub fn subscribe(&mut self, topics: BTreeSet<Text>) {
         self.topics = topics;
-        self.is_manual = false;
+        (self.is_manual, self.has_subscribed) = (false, true);
     }
 
     /// Leaves the group without closing: a later subscription joins again.
@@ -131,7 +147,7 @@ impl Group {
         self.awaiting_offsets.clear();
         self.is_manual = false;
         self.member_id = Text::default();
-        self.owned.clear();
+        self.interrupted.append(&mut self.owned);
         self.lose(context, fetcher);
     }
 
@@ -140,7 +156,7 @@ impl Group {
         self.awaiting_offsets = awaiting_offsets;
         self.paused.clear();
         self.offset_fetch = None;
-        self.is_manual = true;
+        (self.is_manual, self.has_subscribed) = (true, false);
         self.next_auto_commit = now.plus_ms(self.options.auto_commit_ms.unwrap_or(0));
     }
 
@@ -211,6 +227,12 @@ impl Group {
         self.polled_at = now;
     }
 
+    pub fn on_records_returned(&mut self) {
+        if !self.interrupted.is_empty() {
+            self.interrupted.clear();
+        }
+    }
+
     pub fn is_revoking(&self) -> bool {
         self.phase == Phase::Revoking
     }
@@ -250,6 +272,7 @@ impl Group {
             generation: self.generation,
             member_id: self.member_id.clone(),
             instance_id: self.options.instance_id.clone(),
+            partitions: self.has_subscribed.then(|| &self.owned - &self.interrupted),
         }
     }
 }
@@ -354,6 +377,7 @@ impl Group {
         for partition in partitions {
             fetcher.unassign(partition);
             self.owned.remove(partition);
+            self.interrupted.insert(partition.clone());
             self.awaiting_offsets.remove(partition);
             self.paused.remove(partition);
         }
@@ -363,6 +387,7 @@ impl Group {
     fn lose(&mut self, context: &mut Context, fetcher: &mut Fetcher) {
         let partitions: Vec<TopicPartition> = std::mem::take(&mut self.owned).into_iter().collect();
         partitions.iter().for_each(|partition| fetcher.unassign(partition));
+        self.interrupted.extend(partitions.iter().cloned());
         self.awaiting_offsets.clear();
         self.paused.clear();
         self.surplus.clear();

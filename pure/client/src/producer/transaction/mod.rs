@@ -200,6 +200,14 @@ impl Transaction {
         if self.offsets.len() >= OFFSETS_WAITING_MAX {
             return Err(TransactionError::misuse("too many pending offset commits: await the earlier ones"));
         }
+        let is_foreign = |it: &&TopicPartition| group.partitions.as_ref().is_some_and(|owned| !owned.contains(*it));
+        if let Some((topic, index)) = offsets.keys().find(is_foreign) {
+            let why = format!(
+                "failed to commit offsets: {topic}-{index} was revoked or lost, so another consumer may process its records"
+            );
+            self.fail(ErrorCode::ILLEGAL_GENERATION, Some(why), true);
+            self.check_open()?;
+        }
         let number = self.next_number;
         self.next_number += 1;
         self.offsets.push_back(Offsets { number, group, offsets, is_added: false });

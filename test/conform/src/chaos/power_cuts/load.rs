@@ -167,7 +167,7 @@ impl Worker {
             round.transfers.push(Transfer { debit: debit.number, credit: credit.number, payer, offset });
             offset
         };
-        let group = GroupMetadata { group_id: payer.into(), generation: -1, member_id: "".into(), instance_id: None };
+        let group = GroupMetadata::without_member(payer.into());
         let offsets = BTreeMap::from([(committed_partition(), Offset(offset).into())]);
         producer.send_offsets_to_transaction(offsets, group).await?;
         let stored = [debit.stored().await?, credit.stored().await?];
