@@ -12,6 +12,7 @@ mod notices;
 mod offsets;
 mod options;
 mod protocol;
+mod session;
 pub(crate) mod share;
 mod split;
 mod sticky;
@@ -249,7 +250,7 @@ impl Consumer {
         self.polled_at = now.at;
         let mut polled = Vec::new();
         if let Some(group) = &mut self.group {
-            if group.begin_poll() {
+            if group.begin_poll() || group.has_expired(now.at) {
                 self.drive(now);
             }
             if self.group.as_ref().is_some_and(Group::is_revoking) {
@@ -287,6 +288,11 @@ impl Consumer {
     }
 
     fn take_record(&mut self, now: Now) -> (Option<(TopicPartition, ConsumedRecord)>, bool) {
+        // After a pause of the whole process, the application may run before the timer does.
+        if self.group.as_ref().is_some_and(|group| group.has_expired(now.at)) {
+            self.drive(now);
+            return (None, true);
+        }
         let (mut next, mut has_room) = (None, false);
         while next.is_none() {
             let (consumed, frees) = self.fetcher.poll(1, &mut self.events);

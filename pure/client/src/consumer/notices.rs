@@ -32,6 +32,8 @@ pub enum ConsumerNotice {
     PartitionFailing { partition: TopicPartition, cause: Result<ErrorCode, Failure>, for_ms: u64 },
     /// A request of the group keeps failing.
     GroupFailing { group: Text, request: ApiKey, cause: Result<ErrorCode, Failure>, for_ms: u64 },
+    /// No heartbeat has succeeded for the session timeout, so the member has given up its partitions.
+    SessionExpired { group: Text, timeout_ms: u64 },
 }
 
 impl fmt::Display for ConsumerNotice {
@@ -64,6 +66,11 @@ impl fmt::Display for ConsumerNotice {
                 let (seconds, cause) = (for_ms / 1000, describe(*cause));
                 write!(f, "{request} requests of group `{group}` have failed for {seconds} s: {cause}; retrying")
             }
+            ConsumerNotice::SessionExpired { group, timeout_ms } => write!(
+                f,
+                "lost the partitions of group `{group}`: no heartbeat succeeded within the session timeout \
+                 ({timeout_ms} ms); rejoining"
+            ),
         }
     }
 }

@@ -99,6 +99,10 @@ impl ShareState {
                 "leaving the share group: the time between polls exceeded max.poll.interval.ms ({interval_ms} ms); \
                  increase it or reduce max.poll.records"
             ),
+            ShareEvent::SessionExpired { timeout_ms } => tracing::warn!(
+                %group,
+                "rejoining the share group: no heartbeat succeeded within the session timeout ({timeout_ms} ms)"
+            ),
             ShareEvent::TopicMissing { topic } => {
                 let missing = format!("topic `{topic}` does not exist yet");
                 tracing::warn!("{missing}; waiting for it to be created");

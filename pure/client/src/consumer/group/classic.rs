@@ -125,7 +125,7 @@ impl Group {
             self.options.session_timeout_ms.saturating_add(RESPONSE_MS).min(self.options.poll_interval_max_ms);
         let timeout_ms = wait_ms.max(context.cluster.options.request_timeout_ms);
         let call = context.cluster.call_for(context.now.at, Target::Coordinator(node), request, timeout_ms);
-        self.phase = Phase::Syncing(call);
+        (self.phase, self.sync_sent_at) = (Phase::Syncing(call), context.now.at);
     }
 
     pub(super) fn drive_stable(&mut self, context: &mut Context, node: NodeId, fetcher: &mut Fetcher) {
@@ -146,18 +146,23 @@ impl Group {
         if self.generation < 0 || self.heartbeat.is_some() || context.now.at < self.next_heartbeat {
             return;
         }
-        let request = HeartbeatRequest {
+        let request = self.heartbeat_request();
+        // The successor of a hung coordinator waits only one session for this member.
+        let timeout_ms =
+            self.options.session_timeout_ms.max(RESPONSE_MS).min(context.cluster.options.request_timeout_ms);
+        self.heartbeat = Some(context.cluster.call_for(context.now.at, Target::Coordinator(node), request, timeout_ms));
+        self.heartbeat_sent_at = context.now.at;
+        self.next_heartbeat = context.now.at.plus_ms(self.options.heartbeat_ms);
+    }
+
+    pub(super) fn heartbeat_request(&self) -> HeartbeatRequest {
+        HeartbeatRequest {
             group_id: self.options.id.clone(),
             generation_id: self.generation,
             member_id: self.member_id.clone(),
             group_instance_id: self.options.instance_id.clone(),
             ..Default::default()
-        };
-        // The successor of a hung coordinator waits only one session for this member.
-        let timeout_ms =
-            self.options.session_timeout_ms.max(RESPONSE_MS).min(context.cluster.options.request_timeout_ms);
-        self.heartbeat = Some(context.cluster.call_for(context.now.at, Target::Coordinator(node), request, timeout_ms));
-        self.next_heartbeat = context.now.at.plus_ms(self.options.heartbeat_ms);
+        }
     }
 
     pub(super) fn on_join_response(&mut self, context: &mut Context, fetcher: &mut Fetcher, result: &Outcome) {
@@ -211,7 +216,8 @@ impl Group {
         };
         let now = context.now.at;
         self.failed = 0;
-        self.next_heartbeat = now.plus_ms(self.options.heartbeat_ms);
+        self.session.renew(self.sync_sent_at);
+        self.next_heartbeat = now.plus_ms(self.options.heartbeat_ms).min(self.session.halfway_at());
         self.next_auto_commit = now.plus_ms(self.options.auto_commit_ms.unwrap_or(0));
         let assigned = decode_assignment(&response.assignment).unwrap_or_default();
         let added: Vec<TopicPartition> = assigned.difference(&self.owned).cloned().collect();

@@ -150,7 +150,8 @@ impl Group {
         // After the rebalance timeout, the group has gone on without this member.
         let since = commit.retried_since.unwrap_or(context.now.at);
         let is_in_time = context.now.at.ms_since(since) < self.options.poll_interval_max_ms;
-        if is_last && is_retriable && is_in_time && self.held.len() < HELD_COMMITS_MAX {
+        let has_lost = self.has_subscribed && self.generation < 0;
+        if is_last && is_retriable && is_in_time && !has_lost && self.held.len() < HELD_COMMITS_MAX {
             let until = context.now.at.plus_ms(context.cluster.options.request_timeout_ms);
             self.held.push((Commit { retried_since: Some(since), ..commit }, until));
             self.back_off(context);

@@ -42,6 +42,11 @@ impl Heartbeats {
     pub fn forget(&mut self) {
         *self = Heartbeats { pattern: self.pattern.take(), ..Heartbeats::default() };
     }
+
+    /// Makes the next heartbeat carry the member's full state, because the last one may have been lost.
+    pub fn resend(&mut self) {
+        self.reported = None;
+    }
 }
 
 impl Group {
@@ -76,6 +81,7 @@ impl Group {
                 Some(self.send_heartbeat(context, node, self.generation, has_changed.then_some(&reported)));
             self.heartbeats.reported = Some(reported);
             self.heartbeats.is_report_awaited = false;
+            self.heartbeat_sent_at = context.now.at;
         }
     }
 
@@ -93,7 +99,7 @@ impl Group {
         let reported = self.to_report();
         let call = self.send_heartbeat(context, node, 0, Some(&reported));
         self.heartbeats.reported = Some(reported);
-        self.heartbeat = Some(call);
+        (self.heartbeat, self.heartbeat_sent_at) = (Some(call), context.now.at);
         self.phase = Phase::Joining(call);
     }
 
@@ -176,7 +182,7 @@ impl Group {
                 return self.refused(context, fetcher, ErrorCode::UNSUPPORTED_VERSION, Some(UNKNOWN_PROTOCOL));
             }
             other => {
-                self.heartbeats.reported = None;
+                self.heartbeats.resend();
                 return self.on_result(context, fetcher, cause_of(other));
             }
         };
@@ -203,7 +209,7 @@ impl Group {
                 return self.rejoin_later(context, fetcher, code, response.error_message.as_ref().map(Text::detached));
             }
             code => {
-                self.heartbeats.reported = None;
+                self.heartbeats.resend();
                 return self.on_result(context, fetcher, Ok(code));
             }
         }
@@ -217,7 +223,9 @@ impl Group {
             self.member_id = id.detached();
         }
         self.generation = response.member_epoch;
-        self.next_heartbeat = now.plus_ms(u64::try_from(response.heartbeat_interval_ms).unwrap_or(0).max(1));
+        self.session.renew(self.heartbeat_sent_at);
+        let interval_ms = u64::try_from(response.heartbeat_interval_ms).unwrap_or(0).max(1);
+        self.next_heartbeat = now.plus_ms(interval_ms).min(self.session.halfway_at());
         if let Some(assignment) = &response.assignment {
             let topics = assignment.topic_partitions.iter().map(|topic| (topic.topic_id, topic.partitions.clone()));
             self.set_target(context.cluster, topics.collect());

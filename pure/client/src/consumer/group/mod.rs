@@ -5,6 +5,7 @@
 
 mod classic;
 mod commits;
+mod expiry;
 mod heartbeats;
 mod responses;
 
@@ -12,6 +13,7 @@ use super::assignor::{Assignor, Members};
 use super::fetcher::{Fetcher, Mode};
 use super::notices::{Notices, Streak};
 use super::offsets::Commit;
+use super::session::Session;
 use super::{
     CommitError, ConsumerEvent, Context, GroupOptions, GroupProtocol, Position, TopicPartition, partitions_of,
 };
@@ -97,6 +99,12 @@ pub struct Group {
     heartbeats: Heartbeats,
     heartbeat: Option<Call>,
     next_heartbeat: Instant,
+    /// When `heartbeat` was sent, and when the last SyncGroup was.
+    heartbeat_sent_at: Instant,
+    sync_sent_at: Instant,
+    /// The heartbeat in flight beside a JoinGroup or SyncGroup, and when it was sent.
+    keepalive: Option<(Call, Instant)>,
+    session: Session,
     next_auto_commit: Instant,
     commits: BTreeMap<Call, Commit>,
     held: Vec<(Commit, Instant)>,
@@ -129,7 +137,11 @@ pub struct Group {
 /// Calls from the application.
 impl Group {
     pub fn new(options: GroupOptions, rack: Text) -> Group {
-        Group { options, rack, generation: -1, previous_generation: -1, ..Group::default() }
+        let session = match options.protocol {
+            GroupProtocol::Classic => Session::with_timeout(options.session_timeout_ms),
+            GroupProtocol::Consumer => Session::with_config("consumer.session.timeout.ms"),
+        };
+        Group { options, rack, session, generation: -1, previous_generation: -1, ..Group::default() }
     }
 
     pub fn subscribe(&mut self, topics: BTreeSet<Text>) {
@@ -292,7 +304,8 @@ impl Group {
             self.overdue_at(),
         ];
         let held = self.held.iter().map(|(_, until)| *until);
-        times.into_iter().flatten().chain(held).filter(|at| *at > self.now).min()
+        let session = self.session.timers().into_iter().filter(|_| !self.owned.is_empty());
+        times.into_iter().flatten().chain(held).chain(session).filter(|at| *at > self.now).min()
     }
 
     /// When `max.poll.interval.ms` expires.
@@ -310,6 +323,7 @@ impl Group {
         if self.overdue_at().is_some_and(|at| at <= now) {
             self.leave_after_poll_timeout(context, fetcher);
         }
+        self.watch_session(context, fetcher);
         for (commit, _) in self.held.extract_if(.., |(_, until)| *until <= now) {
             let failure = if commit.retried_since.is_some() { Failure::TimedOut } else { Failure::NotSent };
             commit.done(context.events, Err(CommitError::Failed(failure)));
@@ -329,6 +343,7 @@ impl Group {
         for commit in std::mem::take(&mut self.held).into_iter().filter_map(|(commit, _)| commit.rest()) {
             self.send_commit(context, node, commit);
         }
+        self.keep_alive(context, node);
         // The last commit needs the generation that a cooperative rebalance is about to return.
         let is_rejoining = matches!(self.phase, Phase::Joining(_) | Phase::Assigning(_) | Phase::Syncing(_));
         if self.closing && !(is_rejoining && !self.owned.is_empty() && self.options.auto_commit_ms.is_some()) {
@@ -343,6 +358,10 @@ impl Group {
             Phase::Assigning(until) => self.plan(context, node, until),
             Phase::Stable => self.drive_stable(context, node, fetcher),
             Phase::Committing | Phase::Joining(_) | Phase::Syncing(_) | Phase::Leaving(_) | Phase::Left => {}
+        }
+        // Ahead of the offsets, so that the timeout is known before any record.
+        if self.generation >= 0 {
+            self.session.describe(now, context.cluster, &self.options.id, node);
         }
         self.fetch_offsets(context, node);
     }
@@ -398,8 +417,15 @@ impl Group {
         if !partitions.is_empty() {
             context.events.push_back(ConsumerEvent::Lost { partitions });
         }
+        if self.generation >= 0 {
+            // Sent later, they could overwrite the offsets of the next owner.
+            for (commit, _) in self.held.drain(..) {
+                let in_doubt = commit.retried_since.map(|_| CommitError::Failed(Failure::TimedOut));
+                commit.done(context.events, Err(in_doubt.unwrap_or(CommitError::NoMember)));
+            }
+        }
         self.heartbeats.forget();
-        self.heartbeat = None;
+        (self.heartbeat, self.keepalive) = (None, None);
         self.generation = -1;
         self.phase = Phase::Unjoined;
     }

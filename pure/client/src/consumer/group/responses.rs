@@ -14,6 +14,7 @@ impl Group {
         if let Some(request) = self.retried_request(call) {
             self.note_result(context.now.at, request, result);
         }
+        self.on_session_response(context, call, result);
         if self.finding == Some(call) {
             self.finding = None;
             return self.found(context, fetcher, result);
@@ -22,6 +23,10 @@ impl Group {
             self.heartbeat = None;
             if self.uses_consumer_protocol() {
                 return self.on_heartbeat_response(context, fetcher, result);
+            }
+            if !self.renew_if_accepted(self.heartbeat_sent_at, result) {
+                // The retry waits only for the backoff, because the session is running out.
+                self.next_heartbeat = context.now.at;
             }
             let code = cause_of(result);
             // An error for a heartbeat of a past generation is irrelevant.

@@ -50,6 +50,8 @@ pub enum ShareEvent {
     Unreadable { partition: TopicPartition, offset: Offset, code: ErrorCode },
     /// The member left its group, because it was not polled for `max.poll.interval.ms`.
     PollOverdue { interval_ms: u64 },
+    /// No heartbeat has succeeded for the session timeout. The member has released its prefetched records, and rejoins.
+    SessionExpired { timeout_ms: u64 },
     /// The coordinator rejected the member. The next poll tries to join again.
     JoinFailed(ApiError),
     /// A broker rejected a fetch with an error that retrying is unlikely to fix.

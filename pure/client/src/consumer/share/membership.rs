@@ -5,6 +5,7 @@
 use super::{PartitionId, ShareEvent};
 use crate::admin::{AdminRequest, ApiError, FindCoordinator, coordinator};
 use crate::cluster::{Call, Cluster, Failure, Outcome, Target};
+use crate::consumer::session::Session;
 use std::collections::BTreeSet;
 use types::{ErrorCode, Instant, NodeId, PartitionIndex, Text, Uuid};
 use wire::{Response, ShareGroupHeartbeatRequest, ShareGroupHeartbeatResponse};
@@ -56,6 +57,7 @@ pub struct Membership {
     lookup: Option<Call>,
     heartbeat: Option<Heartbeat>,
     heartbeat_at: Instant,
+    session: Session,
     interval_ms_max: u64,
     not_before: Instant,
     failures: u32,
@@ -64,11 +66,34 @@ pub struct Membership {
 impl Membership {
     pub fn new(group_id: Text, rack: Text, cluster: &mut Cluster) -> Membership {
         let member_id = Text::from(Uuid::random(&mut cluster.rng).to_string());
-        Membership { group_id, member_id, rack, interval_ms_max: INTERVAL_MS_DEFAULT, ..Membership::default() }
+        let session = Session::with_config("share.session.timeout.ms");
+        Membership { group_id, member_id, rack, session, interval_ms_max: INTERVAL_MS_DEFAULT, ..Membership::default() }
     }
 
     pub fn is_active(&self) -> bool {
         self.state == State::Active
+    }
+
+    /// Whether the coordinator has accepted this member, and its session has not ended since.
+    fn is_member(&self) -> bool {
+        self.is_active() && self.epoch > 0
+    }
+
+    /// Starts over if no heartbeat has succeeded for the session timeout, and then returns the event for that.
+    pub fn expire(&mut self, now: Instant, cluster: &mut Cluster) -> Option<ShareEvent> {
+        if !self.is_member() || now < self.session.expires_at() {
+            return None;
+        }
+        self.switch_coordinator(cluster, None);
+        self.reset(State::Active);
+        Some(ShareEvent::SessionExpired { timeout_ms: self.session.timeout_ms() })
+    }
+
+    fn switch_coordinator(&mut self, cluster: &mut Cluster, next: Option<NodeId>) {
+        if let Some(former) = std::mem::replace(&mut self.coordinator, next) {
+            cluster.disconnect(Target::Coordinator(former));
+        }
+        (self.heartbeat, self.reported) = (None, None);
     }
 
     pub fn has_left(&self) -> bool {
@@ -103,7 +128,8 @@ impl Membership {
         let deadline = if let State::Leaving { deadline } = self.state { Some(deadline) } else { None };
         let next = if self.heartbeat.is_some() { self.unblock_at() } else { Some(self.heartbeat_at) };
         let is_running = self.state != State::Unjoined;
-        [Some(self.not_before), next, deadline].into_iter().flatten().filter(move |_| is_running)
+        let session = self.is_member().then(|| self.session.timers()).into_iter().flatten();
+        [Some(self.not_before), next, deadline].into_iter().flatten().filter(move |_| is_running).chain(session)
     }
 
     /// Whether the next heartbeat should not wait for the interval.
@@ -121,8 +147,14 @@ impl Membership {
         if matches!(self.state, State::Leaving { deadline } if deadline <= now || !self.has_sent_join) {
             self.reset(State::Unjoined);
         }
+        if self.is_member() {
+            self.session.probe(now, cluster, &self.group_id, self.coordinator);
+        }
         if self.state == State::Unjoined || now < self.not_before {
             return;
+        }
+        if let Some(node) = self.coordinator.filter(|_| self.is_member()) {
+            self.session.describe(now, cluster, &self.group_id, node);
         }
         if self.unblock_at().is_some_and(|at| at <= now)
             && let Some(blocking) = self.heartbeat.take()
@@ -168,6 +200,10 @@ impl Membership {
         call: Call,
         result: &Outcome,
     ) -> Option<ShareEvent> {
+        let found = self.session.on_response(now, cluster, call, result);
+        if found.is_some() && found != self.coordinator && self.is_member() {
+            self.switch_coordinator(cluster, found);
+        }
         let outcome = if self.lookup.take_if(|lookup| *lookup == call).is_some() {
             self.on_coordinator(now, cluster, result)
         } else {
@@ -213,7 +249,8 @@ impl Membership {
         }
         let interval_ms = u64::try_from(response.heartbeat_interval_ms).unwrap_or(0).max(1);
         self.interval_ms_max = self.interval_ms_max.max(interval_ms);
-        self.heartbeat_at = now.plus_ms(interval_ms);
+        self.session.renew(heartbeat.sent_at);
+        self.heartbeat_at = now.plus_ms(interval_ms).min(self.session.halfway_at());
         self.epoch = response.member_epoch;
         if let Some(assignment) = response.assignment.as_ref().filter(|_| self.is_active()) {
             let partitions = assignment.topic_partitions.iter().flat_map(|topic| {

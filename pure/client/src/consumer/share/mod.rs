@@ -155,6 +155,7 @@ impl ShareConsumer {
         if !self.is_closing {
             self.membership.join();
         }
+        self.expire_session(now.at);
         self.maintain_locks(now.at);
         let records_max = records_max.min(self.options.poll_records_max).max(1);
         let records = self.deliver(records_max);
@@ -267,6 +268,7 @@ impl ShareConsumer {
             self.membership.leave(now.at);
             self.events.push_back(ShareEvent::PollOverdue { interval_ms: self.options.poll_interval_max_ms });
         }
+        self.expire_session(now.at);
         self.membership.drive(now.at, &mut self.cluster);
         self.maintain_locks(now.at);
         self.send_requests(now.at);

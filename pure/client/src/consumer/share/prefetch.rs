@@ -29,6 +29,15 @@ impl ShareConsumer {
         }
     }
 
+    /// Releases the prefetched records of a member whose session has expired.
+    pub(super) fn expire_session(&mut self, now: Instant) {
+        let Some(event) = self.membership.expire(now, &mut self.cluster) else { return };
+        self.events.push_back(event);
+        for acquisition in std::mem::take(&mut self.prefetched) {
+            self.submit_for(&acquisition, Purpose::Skip, acquisition.remaining(AcknowledgeType::Release));
+        }
+    }
+
     /// Extends the local deadline of prefetched records after the broker has renewed them.
     pub(super) fn on_confirmed(&mut self, submission: &Submission, sent_at: Instant) {
         let Some(duration_ms) = self.lock_duration_ms else { return };
