@@ -157,6 +157,6 @@ blocking!(Consumer {
     fn offsets_for_times(self: &Self, times: BTreeMap<TopicPartition, Timestamp>) -> Result<Offsets<Option<Offset>>, Error>;
     fn beginning_offsets(self: &Self, partitions: Vec<TopicPartition>) -> Result<Offsets, Error>;
     fn end_offsets(self: &Self, partitions: Vec<TopicPartition>) -> Result<Offsets, Error>;
-    fn close(self: Self);
-    fn close_within(self: Self, timeout: Duration) -> bool;
+    fn close(self: Self) -> Result<(), Error>;
+    fn close_within(self: Self, timeout: Duration) -> Result<(), Error>;
 });

@@ -265,7 +265,7 @@ impl Consume {
         let (rate, first) =
             (Rate::of(records, bytes, started.elapsed()), first.unwrap_or_default().as_secs_f64() * 1e3);
         bar.finish_and_clear();
-        consumer.close().await;
+        consumer.close().await.map_err(doing())?;
         let json = || {
             let mut value = rate.json();
             value["first_records_ms"] = json!(first);

@@ -248,6 +248,7 @@ impl Consumer {
     pub fn poll_up_to(&mut self, now: Now, records_max: usize) -> Vec<PartitionRecords> {
         let mut room = if self.is_split() { 0 } else { self.poll_records_max.min(records_max) };
         self.polled_at = now.at;
+        self.mark_processed();
         let mut polled = Vec::new();
         if let Some(group) = &mut self.group {
             if group.begin_poll() || group.has_expired(now.at) {
@@ -284,7 +285,13 @@ impl Consumer {
         if is_due || self.is_split() || self.group.as_ref().is_some_and(Group::is_revoking) {
             return (None, false);
         }
+        self.mark_processed();
         self.take_record(now)
+    }
+
+    /// Marks the records returned so far as processed, as the next poll would. It has no effect on stored offsets.
+    pub fn mark_processed(&mut self) {
+        self.fetcher.mark_processed();
     }
 
     fn take_record(&mut self, now: Now) -> (Option<(TopicPartition, ConsumedRecord)>, bool) {
@@ -409,7 +416,7 @@ impl Consumer {
         let offsets: BTreeMap<TopicPartition, OffsetAndMetadata> =
             offsets.into_iter().map(|(partition, offset)| (partition, offset.into())).collect();
         for (partition, commit) in &offsets {
-            self.fetcher.store_metadata(partition, commit.offset, commit.metadata.clone());
+            self.fetcher.on_commit(partition, commit);
         }
         let mut context = Context { now, cluster: &mut self.cluster, events: &mut self.events };
         let commit = offsets::Commit { number: Some(number), offsets, retried_since: None, overtaken: BTreeSet::new() };
@@ -426,7 +433,7 @@ impl Consumer {
         self.group.as_ref().map_or_else(Vec::new, Group::open_commits)
     }
 
-    /// Leaves the group, after a last automatic commit.
+    /// Leaves the group, after a last automatic commit of the processed records.
     pub fn close(&mut self, now: Now) {
         if let Some(group) = &mut self.group {
             group.close();

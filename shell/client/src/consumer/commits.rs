@@ -1,6 +1,6 @@
 //! Synchronous and asynchronous offset commits.
 
-use super::Consumer;
+use super::{Consumer, Role};
 use crate::admin::RETRY_WAIT;
 use crate::error::Error;
 use client::admin::ApiError;
@@ -10,12 +10,25 @@ use tokio::sync::oneshot;
 
 impl Consumer {
     /// Commits the current positions, which cover every record returned so far. With stored offsets or partition streams,
-    /// it commits only what is processed.
+    /// it commits only what is processed. So it does in a listener, which `close` also calls in the middle of a poll's records.
     ///
     /// # Errors
     /// The same as [`Consumer::commit`].
     pub async fn commit_sync(&self) -> Result<(), Error> {
-        self.commit(self.shared.with(|state, _| state.engine.processed_with_metadata())?).await
+        let offsets = self.shared.with(|state, _| {
+            if matches!(self.role, Role::Application) {
+                state.engine.mark_processed();
+            }
+            state.engine.processed_with_metadata()
+        })?;
+        self.commit(offsets).await
+    }
+
+    /// Marks every record returned so far as processed, as the next poll would, so that [`Consumer::close`] commits
+    /// them. It has no effect on stored offsets, partition streams and `process`, which track each record.
+    pub fn mark_processed(&self) {
+        // This fails only if the engine has already stopped.
+        let _ = self.shared.apply(|state, _| (state.engine.mark_processed(), None));
     }
 
     /// Marks the record at `offset` and all before it as processed. The next commit includes them. An offset that was not

@@ -42,7 +42,8 @@ pub(crate) const CLOSE_TIMEOUT: Duration = Duration::from_secs(30);
 /// `auto.commit.interval.ms` has passed or their partition is revoked. For manual commits, set
 /// `enable.auto.commit=false` and call [`Consumer::commit_sync`] or [`Consumer::commit`].
 ///
-/// A consumer that is not polled for `max.poll.interval.ms` leaves its group, and rejoins on the next poll.
+/// A consumer that is not polled for `max.poll.interval.ms` leaves its group, and one without a successful heartbeat for
+/// its session timeout gives up its partitions. Both rejoin on the next poll.
 ///
 /// Offset resets and failing brokers are logged as `tracing` warnings.
 ///
@@ -162,7 +163,7 @@ impl Consumer {
     }
 
     fn check_role(&self) -> Result<(), Error> {
-        let why = "a rebalance listener cannot poll, unsubscribe or replace itself: do that after its callback";
+        let why = "a rebalance listener cannot poll, unsubscribe, close or replace itself: do that after its callback";
         match self.role {
             Role::Application => Ok(()),
             Role::Listener => Err(Error::BadOption(why.to_owned())),
@@ -328,22 +329,43 @@ impl Consumer {
         })
     }
 
-    /// Commits if auto-commit is enabled, then leaves the group so that it rebalances without waiting for the session
-    /// timeout. A static member keeps its membership. Waits for up to 30 seconds.
+    /// Commits the processed records if auto-commit is enabled, then leaves the group so that it rebalances without
+    /// waiting for the session timeout. A static member keeps its membership. Waits for up to 30 seconds.
     ///
-    /// Dropping a consumer also leaves the group, but does not commit.
-    pub async fn close(self) {
-        self.close_within(CLOSE_TIMEOUT).await;
+    /// The records of the last poll, or the last record of a stream, do not count as processed. If they are, call
+    /// [`Consumer::mark_processed`] first. Dropping a consumer also leaves the group, but does not commit.
+    ///
+    /// # Errors
+    /// The error of the last automatic commit or of the listener, or [`Error::TimedOut`]. The consumer is closed in any
+    /// case, and the next owner repeats the records that were not committed.
+    pub async fn close(self) -> Result<(), Error> {
+        self.close_within(CLOSE_TIMEOUT).await
     }
 
-    /// Like [`Consumer::close`], with a timeout, which includes the listener's `revoked` and cancels it. Returns `false`
-    /// if the coordinator may not have been notified.
-    pub async fn close_within(self, timeout: Duration) -> bool {
-        let close = async {
-            self.revoke_all(Change::Closed).await?;
-            self.run_steps(|state, _| if state.engine.is_closed() { PollStep::Ready(()) } else { PollStep::Wait }).await
-        };
-        matches!(self.shared.within(timeout, close).await, Some(Ok(())))
+    /// Like [`Consumer::close`], with a timeout, which includes the listener's `revoked` and cancels it.
+    pub async fn close_within(self, timeout: Duration) -> Result<(), Error> {
+        self.check_role()?;
+        self.act(|state, _| state.closing = Some(Ok(())))?;
+        self.shared.within(timeout, self.leave()).await.unwrap_or_else(|| {
+            let cause = self.shared.last_problem().map_or_else(String::new, |problem| format!("; {problem}"));
+            let problem = format!("the consumer may not have committed its offsets or left its group{cause}");
+            Err(Error::TimedOut { problem: Some(problem) })
+        })
+    }
+
+    async fn leave(&self) -> Result<(), Error> {
+        let revoked = self.revoke_all(Change::Closed).await;
+        if revoked.is_err() {
+            // The listener may have failed to save the results of the processed records.
+            self.act(|state, now| state.engine.abandon(now))?;
+        }
+        let committed = self.run_steps(|state, _| {
+            state.take_events();
+            if state.engine.is_closed() { PollStep::Ready(state.closing.unwrap_or(Ok(()))) } else { PollStep::Wait }
+        });
+        let committed = committed.await?;
+        revoked?;
+        committed.map_err(|error| commits::commit_error(error, self.group.as_ref(), self.shared.last_problem()))
     }
 }
 

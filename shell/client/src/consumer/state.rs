@@ -53,6 +53,8 @@ pub(super) struct ConsumerState {
     pub(super) missing: Option<String>,
     pub(super) streams: Streams,
     pub(super) is_processing: bool,
+    /// Once `close` has begun, the result of the last automatic commit.
+    pub(super) closing: Option<Result<(), CommitError>>,
     /// The assignment and position at which each partition's end was last reported.
     pub(super) reported_ends: BTreeMap<TopicPartition, (u64, Offset)>,
 }
@@ -81,6 +83,7 @@ impl ConsumerState {
             missing: None,
             streams: Streams::default(),
             is_processing: false,
+            closing: None,
             reported_ends: BTreeMap::new(),
         }
     }
@@ -95,6 +98,9 @@ impl ConsumerState {
                 ConsumerEvent::Committed { number, result, .. } => {
                     let done = number.and_then(|number| self.commits.remove(&number));
                     self.completed_commits.extend(done.map(|done| (done, result)));
+                    if let (None, Some(last)) = (number, &mut self.closing) {
+                        *last = result;
+                    }
                     if let (None, Err(error)) = (number, result) {
                         let error = super::commits::commit_error(error, self.group.as_ref(), None);
                         tracing::warn!(group = %self.group.as_deref().unwrap_or_default(), %error, "failed to auto-commit offsets");
@@ -123,7 +129,18 @@ impl ConsumerState {
                 }
             }
         }
+        self.note_loss();
         self.wake_streams();
+    }
+
+    /// Partitions whose loss the application has not seen cannot have their last automatic commit.
+    fn note_loss(&mut self) {
+        if self.closing == Some(Ok(()))
+            && self.auto_commit_ms.is_some()
+            && self.events.iter().any(|event| matches!(event, ConsumerEvent::Lost { .. }))
+        {
+            self.closing = Some(Err(CommitError::NoMember));
+        }
     }
 
     /// Polls for at most `records_max` records, and lets `ready` turn them into the call's result. Events come first.

@@ -63,7 +63,7 @@ fn a_group_resumes_from_altered_offsets() {
             assert_eq!(client.group(readers()).await?.members.len(), 1);
             let taken = client.alter_offsets(readers(), BTreeMap::from([(topic_partition(0), Offset(0))])).await;
             assert_eq!(taken.expect_err("it has a member").code(), Some(ErrorCode::UNKNOWN_MEMBER_ID));
-            consumer.close().await;
+            consumer.close().await?;
         }
         if if_known(client.delete_group(readers()).await)?.is_some() {
             assert!(client.groups().await?.iter().all(|listed| *listed.id != *readers()));
@@ -89,7 +89,7 @@ fn commit_succeeds_only_after_joining_the_group() {
         assert_eq!(consumer.positions().await?, offsets);
         consumer.commit(offsets.clone()).await?;
         assert_eq!(client.committed_offsets(readers()).await?, offsets);
-        consumer.close().await;
+        consumer.close().await?;
         Ok(())
     });
 }

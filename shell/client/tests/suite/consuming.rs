@@ -194,7 +194,8 @@ fn records_buffered_in_a_stream_are_neither_committed_nor_lost() {
         }
         let next = given.iter().filter(|(partition, _)| *partition == 0).count();
         consumer.seek(topic_partition(0), Offset(i64::try_from(next).expect("there are few"))).await?;
-        consumer.close().await;
+        consumer.mark_processed();
+        consumer.close().await?;
         assert_eq!(committed().await?, 4, "after {given:?}");
 
         let consumer = client.consumer(options.clone());
@@ -210,8 +211,8 @@ fn records_buffered_in_a_stream_are_neither_committed_nor_lost() {
         let consumer = client.consumer(options);
         consumer.subscribe([topic()]).await?;
         given.extend(take(&mut pin!(consumer.stream()), 16).await?);
-        consumer.close().await;
-        assert_eq!(committed().await?, 20);
+        consumer.close().await?;
+        assert_eq!(committed().await?, 19, "the last record may not be processed");
         given.sort_unstable();
         assert_eq!(given, (0..2).flat_map(|partition| (0..10).map(move |at| (partition, at))).collect::<Vec<_>>());
         Ok(())
@@ -299,8 +300,8 @@ fn listeners_commit_revoked_partitions() {
                 other.committed(topic_partitions).await?.into_values().collect::<Vec<_>>(),
                 [Offset(5), Offset(5)]
             );
-            one.close().await;
-            other.close().await;
+            one.close().await?;
+            other.close().await?;
             assert_eq!(notes.take().pop(), Some(format!("revoked {kept}")));
             Ok(())
         });
@@ -324,7 +325,7 @@ fn exceeding_max_poll_interval_loses_partitions_and_rejoins() {
         assert_eq!(places(&consumer, 4).await?.len(), 4, "nothing was committed");
         assert_eq!(notes.take(), ["assigned 0 1", "lost 0 1", "assigned 0 1"]);
         consumer.commit_sync().await?;
-        consumer.close().await;
+        consumer.close().await?;
         Ok(())
     });
 }
@@ -341,7 +342,7 @@ fn pattern_subscription_reads_matching_topics() {
         write(&client, 2).await?;
         assert_eq!(places(&consumer, 2).await?, [(0, 0), (1, 0)]);
         consumer.commit_sync().await?;
-        consumer.close().await;
+        consumer.close().await?;
         Ok(())
     });
 }
@@ -362,7 +363,7 @@ fn a_rejoining_static_member_keeps_its_partitions() {
         };
         consumer.commit_sync().await?;
         let before = consumer.group_metadata()?.expect("it has a group");
-        consumer.close().await;
+        consumer.close().await?;
         let members = client.group(readers()).await?.members;
         assert_eq!(members.len(), 1, "it has not left");
         let again = client.consumer(options);
@@ -371,7 +372,7 @@ fn a_rejoining_static_member_keeps_its_partitions() {
         assert_eq!(places(&again, 2).await?, [(0, 2), (1, 2)]);
         let after = again.group_metadata()?.expect("it has a group");
         assert_eq!((after.generation, after.instance_id), (before.generation, before.instance_id));
-        again.close().await;
+        again.close().await?;
         Ok(())
     });
 }
@@ -406,7 +407,8 @@ fn manually_assigned_partitions_are_auto_committed() {
         assert_eq!((metrics.records, metrics.partitions, metrics.lag_max), (6, 2, Some(0)));
         write(&client, 2).await?;
         places(&consumer, 2).await?;
-        assert!(consumer.close_within(TIMEOUT_MAX).await);
+        consumer.mark_processed();
+        consumer.close_within(TIMEOUT_MAX).await?;
         assert_eq!(client.committed_offsets(readers()).await?.into_values().collect::<Vec<_>>(), [Offset(4); 2]);
         Ok(())
     });
@@ -461,8 +463,10 @@ fn consumer_protocol_distributes_partitions() {
         twin.subscribe([topic()]).await?;
         let refused = twin.poll(TIMEOUT_MAX).await.expect_err("its name is taken");
         assert_eq!(refused.code(), Some(ErrorCode::UNRELEASED_INSTANCE_ID));
-        one.close().await;
-        other.close().await;
+        for consumer in [one, other] {
+            consumer.mark_processed();
+            consumer.close().await?;
+        }
         assert_eq!(client.committed_offsets(readers()).await?.into_values().collect::<Vec<_>>(), [Offset(4); 2]);
         let again = configured(&bootstrap, &[newer, ("group.instance.id", "other")])?;
         again.subscribe([topic()]).await?;
@@ -474,7 +478,7 @@ fn consumer_protocol_distributes_partitions() {
         let bad = configured(&bootstrap, &[newer, ("group.remote.assignor", "nobody's")])?;
         bad.subscribe([topic()]).await?;
         assert_eq!(bad.poll(TIMEOUT_MAX).await.expect_err("no such").code(), Some(ErrorCode::UNSUPPORTED_ASSIGNOR));
-        again.close().await;
+        again.close().await?;
         Ok(())
     });
 }

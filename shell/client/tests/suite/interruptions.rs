@@ -42,7 +42,8 @@ fn assigned_completes_despite_cancelled_polls_and_a_panic_but_close_is_bounded()
         assert!(in_time(AssertUnwindSafe(poll()).catch_unwind()).await.is_err());
         assert_eq!(in_time(poll()).await?.count(), 1);
         assert_eq!(consumer.paused()?, [topic_partition(1)].into());
-        assert!(!in_time(consumer.close_within(Duration::from_millis(100))).await);
+        let closed = in_time(consumer.close_within(Duration::from_millis(100))).await;
+        assert!(matches!(closed, Err(Error::TimedOut { .. })), "{closed:?}");
         Ok(())
     });
 }

@@ -45,7 +45,7 @@ fn only_stored_offsets_are_committed_and_without_a_poll() {
         await_commit(&client, 2).await;
         assert!(matches!(consumer.store_offset(&topic_partition(7), Offset(1)), Err(Error::NotAssigned { .. })));
         [2, 0, 9].into_iter().try_for_each(|offset| consumer.store_offset(&topic_partition(0), Offset(offset)))?;
-        consumer.close().await;
+        consumer.close().await?;
         await_commit(&client, 3).await;
         Ok(())
     });
@@ -70,7 +70,7 @@ fn a_stalled_stream_delays_no_other_and_a_dropped_one_resumes() {
         drop(stalled);
         let mut resumed = in_time(consumer.next_partition()).await?;
         assert_eq!(in_time(resumed.recv()).await.map(|it| it.offset), Some(Offset(2)));
-        assert_eq!(in_time(async { tokio::join!(other.recv(), consumer.close()) }).await.0, None);
+        assert_eq!(in_time(async { tokio::join!(other.recv(), consumer.close()) }).await, (None, Ok(())));
         Ok(())
     });
 }

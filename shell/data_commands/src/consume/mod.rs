@@ -184,6 +184,12 @@ pub fn given(session: &Session, group: Option<&str>) -> Result<ConsumerOptions, 
     Ok(ConsumerConfig::from_map(properties).map_err(session.context("reading client properties"))?.options)
 }
 
+/// Commits what was printed, whatever ended the loop. The caller has sought back to the records that were not.
+pub async fn close(consumer: Consumer) -> Result<(), Error> {
+    consumer.mark_processed();
+    consumer.close().await
+}
+
 impl Consume {
     pub fn run(mut self) -> Result<(), CliError> {
         if let Some(group) = &self.share_group {
@@ -237,9 +243,13 @@ impl Consume {
         consume_loop.bar.finish_and_clear();
         consume_loop.decoder.iter().for_each(Decoder::print_summary);
         self.print_tally(consume_loop.records);
-        // Closing commits what was printed, whatever ended the loop.
-        consume_loop.consumer.close().await;
-        done
+        let closed = close(consume_loop.consumer).await;
+        done?;
+        match closed {
+            Err(error) if error.is_rebalance() => eprintln!("warning: {error}"),
+            closed => closed.map_err(session.context("committing the printed records"))?,
+        }
+        Ok(())
     }
 
     fn template(&self) -> Template {

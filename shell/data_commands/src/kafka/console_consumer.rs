@@ -64,7 +64,7 @@ fn run(given: &Arguments) -> Result<(), CliError> {
         }
         let mut source = Source::open(given, session, is_anonymous).await?;
         let result = printer.run(&mut source, idle_max).await;
-        source.consumer.close().await;
+        source.close().await;
         notice!("Processed a total of {} messages", printer.count);
         result
     })?;
@@ -162,6 +162,13 @@ impl<'a> Source<'a> {
             polled = self.consumer.poll(POLL_WAIT).await;
         }
         polled.map_err(self.session.context("consuming"))
+    }
+
+    /// As in Kafka's tools, a failed commit does not change the exit code.
+    pub async fn close(self) {
+        if let Err(error) = crate::consume::close(self.consumer).await {
+            notice!("warning: failed to close the consumer: {error}");
+        }
     }
 
     async fn assign_all(&self) -> Result<(), CliError> {

@@ -125,7 +125,7 @@ async fn consume(given: &Arguments, session: &Session) -> Result<ConsumerMetrics
         say(format!("{}, {}, {}", start.at.strftime(&date), now.at.strftime(&date), now.columns(&start)))?;
     }
     let counted = source.consumer.metrics();
-    source.consumer.close().await;
+    source.close().await;
     Ok(counted)
 }
 

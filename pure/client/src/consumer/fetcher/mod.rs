@@ -80,6 +80,8 @@ struct PartitionState {
     assignment: u64,
     /// The first offset that was polled and may not be processed yet.
     stored: Option<Offset>,
+    /// The fetcher's `marks` when records were last polled. In `Mode::Polled`, a later mark makes `stored` obsolete.
+    polled_after: u64,
     /// The metadata of a commit of this offset. It may describe later records, so moving the position discards it.
     metadata: Option<(Offset, Text)>,
     state: State,
@@ -122,6 +124,11 @@ impl PartitionState {
         self.reset_from = Some(self.position.offset);
         self.metadata = None;
         self.state = State::Unknown(reset);
+    }
+
+    /// The first offset that was polled and may not be processed yet.
+    fn unprocessed(&self, mode: Mode, marks: u64) -> Option<Offset> {
+        self.stored.filter(|_| mode != Mode::Polled || self.polled_after == marks)
     }
 
     /// The fetch position, which follows the buffered records.
@@ -189,6 +196,8 @@ pub struct Fetcher {
     pub mode: Mode,
     pub notices: Notices,
     assignments: u64,
+    /// Counts the calls of `mark_processed`.
+    marks: u64,
     options: ConsumerOptions,
     states: BTreeMap<TopicPartition, PartitionState>,
     sessions: BTreeMap<NodeId, FetchSession>,
@@ -245,11 +254,16 @@ impl Fetcher {
     pub fn seek(&mut self, partition: &TopicPartition, to: Result<Position, AutoOffsetReset>) -> bool {
         let Some(partition_state) = self.states.get_mut(partition) else { return false };
         let state = to.map_or_else(State::Unknown, |_| State::At);
-        let PartitionState { is_paused, assignment, stored, position, .. } = *partition_state;
+        let PartitionState { is_paused, assignment, stored, polled_after, position, .. } = *partition_state;
         // Only unprocessed records keep the commit behind the new position.
         let stored = stored.filter(|stored| *stored < position.offset);
-        *partition_state =
-            PartitionState { is_paused, assignment, stored, ..PartitionState::new(state, to.unwrap_or(NO_POSITION)) };
+        *partition_state = PartitionState {
+            is_paused,
+            assignment,
+            stored,
+            polled_after,
+            ..PartitionState::new(state, to.unwrap_or(NO_POSITION))
+        };
         true
     }
 
@@ -283,9 +297,14 @@ impl Fetcher {
         self.states.keys().filter_map(|partition| Some((partition.clone(), self.position(partition)?))).collect()
     }
 
+    /// In `Mode::Polled`, marks the records returned so far as processed.
+    pub fn mark_processed(&mut self) {
+        self.marks += 1;
+    }
+
     /// The offsets below which all records are processed.
     pub fn processed(&self) -> BTreeMap<TopicPartition, Offset> {
-        let stored = |partition: &TopicPartition| self.states[partition].stored.filter(|_| self.mode != Mode::Polled);
+        let stored = |partition: &TopicPartition| self.states[partition].unprocessed(self.mode, self.marks);
         let offset = |(partition, position): (TopicPartition, Position)| {
             let offset = stored(&partition).map_or(position.offset, |stored| stored.min(position.offset));
             (partition, offset)
@@ -322,6 +341,14 @@ impl Fetcher {
             state.stored = Some(offset);
         }
         true
+    }
+
+    /// The application commits an offset itself, so an automatic commit must not fall behind that.
+    pub fn on_commit(&mut self, partition: &TopicPartition, commit: &OffsetAndMetadata) {
+        if let Some(position) = self.position(partition) {
+            self.store(partition, commit.offset.min(position.offset));
+        }
+        self.store_metadata(partition, commit.offset, commit.metadata.clone());
     }
 
     pub fn assignment(&self, partition: &TopicPartition) -> Option<u64> {
@@ -361,7 +388,9 @@ impl Fetcher {
             let was_full = partition_state.is_full(least_bytes);
             let before = partition_state.position;
             // A seek, a reset or a truncation may have moved the position back.
-            partition_state.stored = Some(partition_state.stored.map_or(before.offset, |it| it.min(before.offset)));
+            let unprocessed = partition_state.unprocessed(self.mode, self.marks);
+            partition_state.stored = Some(unprocessed.map_or(before.offset, |it| it.min(before.offset)));
+            partition_state.polled_after = self.marks;
             let mut records = Vec::new();
             let buffer = partition_state.queue.front_mut().expect("it has one");
             let read = buffer.read(&mut partition_state.position, room, &mut records);

@@ -96,6 +96,9 @@ impl Group {
                         commit.done(context.events, Err(CommitError::Refused(code)));
                     }
                     if self.closing {
+                        if let Some(commit) = self.prepare_auto_commit(context.now.at, fetcher) {
+                            commit.done(context.events, Err(CommitError::Refused(code)));
+                        }
                         self.phase = Phase::Left;
                     }
                     if self.is_subscribed() || !self.awaiting_offsets.is_empty() {

@@ -897,6 +897,7 @@ fn manually_assigned_partitions_are_auto_committed() {
     fake.log = 0..7;
     fake.pass(100);
     assert_eq!(fake.poll(), [5, 6]);
+    fake.engine.mark_processed();
     fake.engine.close(fake.now());
     fake.pass(100);
     assert_eq!(fake.group_requests(), "OffsetCommit of 7");

@@ -212,7 +212,8 @@ fn the_consumer_examples_commit_and_replay() {
         consumer.set_listener(CommitOnRevoke).await;
         produce(&client, vec![record(0, "b")]).await?;
         assert_eq!(values(&consumer, 1).await?, ["b"]);
-        consumer.close().await;
+        consumer.mark_processed();
+        consumer.close().await?;
         assert_eq!(client.committed_offsets(readers()).await?[&topic_partition(0)], Offset(2));
 
         assert_eq!(values(&replay(&bootstrap, topic_partition(0), Timestamp(2000)).await?, 1).await?, ["b"]);
@@ -235,7 +236,7 @@ fn the_transaction_examples_process_each_record_once_despite_failures() {
         let consumer = join_group(&bootstrap, &readers(), &topic()).await?;
         let fenced = process(2, async || transform(&consumer, &producer, &output).await).await;
         assert!(matches!(fenced, Err(Error::Transaction(_))), "{fenced:?}");
-        consumer.close().await;
+        consumer.close().await?;
         producer.close().await;
 
         let consumer = join_group(&bootstrap, &readers(), &topic()).await?;
