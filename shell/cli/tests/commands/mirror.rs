@@ -337,7 +337,7 @@ fn a_failback_keeps_what_only_the_primary_has() {
         consumer.subscribe(["payments".into()]).await.expect("it has a group");
         assert!(!consumer.poll(TIMEOUT_MAX).await.expect("the topic is readable").is_empty());
         pair.check(&format!("source: {reverse} --exclude-groups audit => have members here & uncommitted & exit 1"));
-        consumer.close().await;
+        consumer.close().await.expect("the broker is running");
     });
     let open = runtime.block_on(transactions::open(&pair.source, "payer"));
     pair.check(&format!(

@@ -89,7 +89,8 @@ async fn execute(tally: &mut Tally<'_>) -> Result<(), OperationError> {
     }
     let mut redrive = Redrive::new(tally);
     let result = redrive.run().await;
-    redrive.consumer.close().await;
+    // Each position is already committed, and a member that fails to leave expires.
+    let _ = redrive.consumer.close().await;
     result
 }
 

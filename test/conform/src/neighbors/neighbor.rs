@@ -180,7 +180,8 @@ impl Clients {
             ("enable.auto.commit", "false"),
         ])?)?;
         let outcome = self.read(&consumer).await;
-        consumer.close().await;
+        // It commits nothing, and a member that fails to leave expires.
+        let _ = consumer.close().await;
         outcome
     }
 

@@ -225,7 +225,7 @@ async fn consume(site: &Site, number: u64) -> Outcome {
     consumer.subscribe_to(["expiring"]).await?;
     while consumer.poll(Duration::from_secs(1)).await?.is_empty() {}
     consumer.commit_sync().await?;
-    consumer.close().await;
+    consumer.close().await?;
     Ok(())
 }
 

@@ -60,8 +60,11 @@ impl Group {
                     Group::note(&seen, &name, (topic_partition.1.0, record.offset.0));
                 }
             }
-            consumer.close().await;
-            Ok(())
+            consumer.mark_processed();
+            match consumer.close().await {
+                Err(error) if error.is_rebalance() => Ok(()),
+                closed => closed,
+            }
         });
         self.members.push((member_name.to_owned(), Member::Own { leave, left }));
     }

@@ -31,7 +31,8 @@ pub async fn of(session: &Session, unread: &[Unread]) -> Ages {
         }
     }
     if let Some(consumer) = kept {
-        consumer.close().await;
+        // Without a group, there is no commit that could fail.
+        let _ = consumer.close().await;
     }
     ages
 }

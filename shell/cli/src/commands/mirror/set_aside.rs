@@ -178,6 +178,6 @@ async fn export(
             }
         }
     }
-    consumer.close().await;
+    consumer.close().await.map_err(reading())?;
     Ok(records)
 }

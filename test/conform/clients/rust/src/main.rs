@@ -67,7 +67,7 @@ async fn main() -> Result<(), Box<dyn Error>> {
     consumer.subscribe_to([topic.as_str()]).await?;
     let expected = [("tea", 1), ("coffee", 2)].map(|(item, quantity)| Order { item: item.to_owned(), quantity });
     assert_eq!(receive_orders(&consumer, third, expected.len()).await?, expected);
-    consumer.close().await;
+    consumer.close().await?;
     Ok(())
 }
 
