@@ -12,7 +12,8 @@ use terminal::session::{Connection, Session};
 use terminal::table::count;
 use tokio::sync::mpsc;
 use vltava_client::{
-    Bytes, CONSUMER, Codec, DeliveryFuture, Error, OffsetSpec, PRODUCER, ProducerRecord, Text, TopicPartition,
+    Bytes, CONSUMER, Codec, ConsumerOptions, DeliveryFuture, Error, OffsetSpec, PRODUCER, ProducerRecord, Text,
+    TopicPartition,
 };
 
 /// The most unacknowledged records before sending waits.
@@ -238,7 +239,9 @@ impl Consume {
         let starts = session.client.list_offsets(partitions.clone(), OffsetSpec::Earliest).await.map_err(doing())?;
         let mut ends = session.client.list_offsets(partitions, OffsetSpec::Latest).await.map_err(doing())?;
         ends.retain(|partition, end| *end > starts.get(partition).copied().flatten());
-        let consumer = session.client.consumer(super::consume::given(session, None)?);
+        // It reads to the high watermarks, which an open transaction must not delay.
+        let options = ConsumerOptions { read_committed: false, ..super::consume::given(session, None)? };
+        let consumer = session.client.consumer(options);
         let bar = session.bar(self.num_records, Unit::Items);
         let (started, mut first, mut records, mut bytes) = (Instant::now(), None, 0, 0);
         consumer.assign(starts).await.map_err(doing())?;

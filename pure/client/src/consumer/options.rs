@@ -13,9 +13,9 @@ with_defaults! {
         /// Group options, which subscriptions and commits require.
         pub group: Option<GroupOptions> = None,
         /// Whether `isolation.level` is `read_committed`.
-        pub read_committed: bool = false,
+        pub read_committed: bool = true,
         /// `auto.offset.reset`
-        pub reset: AutoOffsetReset = AutoOffsetReset::Latest,
+        pub reset: AutoOffsetReset = AutoOffsetReset::Nearest,
         /// `fetch.min.bytes`
         pub fetch_min_bytes: i32 = 1,
         /// `fetch.max.wait.ms`

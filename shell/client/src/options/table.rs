@@ -225,9 +225,9 @@ pub const TABLE: &[Definition] = &[
         "The client's rack, for follower fetching and partitioner.rack.aware"),
     row("exclude.internal.topics", CONSUMER, "true", Boolean(|s| &mut s.consumer.exclude_internal_topics),
         "Whether pattern subscriptions exclude internal topics"),
-    row("auto.offset.reset", CONSUMER, "latest", Other(|s, v| put(&mut s.consumer.reset, reset(v))),
-        "Where to start without a valid offset: earliest, latest, none or by_duration:DURATION"),
-    row("isolation.level", CONSUMER, "read_uncommitted", Other(|s, v| put(&mut s.consumer.read_committed,
+    row("auto.offset.reset", CONSUMER, "", Other(|s, v| put(&mut s.consumer.reset, reset(v))),
+        "Where to start without a valid offset: earliest, latest, none or by_duration:DURATION. Empty is latest, but earliest if the offset is below the log start"),
+    row("isolation.level", CONSUMER, "read_committed", Other(|s, v| put(&mut s.consumer.read_committed,
         choice(v, &[("read_uncommitted", false), ("read_committed", true)]))),
         "read_committed hides records of open and aborted transactions; read_uncommitted does not"),
     row("fetch.min.bytes", CONSUMERS, "1", Number(|s| &mut s.consumer.fetch_min_bytes, 0, i32::MAX), "Bytes that a fetch waits for"),
@@ -302,6 +302,7 @@ fn assignor(name: &str) -> Result<Assignor, String> {
 fn reset(text: &str) -> Result<AutoOffsetReset, String> {
     match text.strip_prefix("by_duration:") {
         Some(span) => duration_ms(span).map(AutoOffsetReset::ByDuration),
+        None if text.is_empty() => Ok(AutoOffsetReset::Nearest),
         None => choice(
             text,
             &[

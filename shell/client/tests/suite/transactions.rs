@@ -67,7 +67,7 @@ async fn commits_and_aborts(client: &Client, bootstrap: &str) -> Result<(), Erro
 /// A `read_committed` consumer waits for open transactions and skips aborted ones.
 async fn isolates(client: &Client, bootstrap: &str) -> Result<(), Error> {
     let end = client.list_offsets([topic_partition(0)], OffsetSpec::Latest).await?[&topic_partition(0)];
-    let consumer = client.consumer(ConsumerOptions { read_committed: true, ..ConsumerOptions::default() });
+    let consumer = client.consumer(ConsumerOptions::default());
     consumer.assign([(topic_partition(0), end)]).await?;
     let producer = producer(bootstrap, "three")?;
     producer.init_transactions().await?;
@@ -155,7 +155,7 @@ fn transactions_are_atomic_at_every_transaction_version() {
             client.delete_group(readers()).await?;
         }
         isolates(&client, &bootstrap).await?;
-        let consumer = client.consumer(ConsumerOptions::default());
+        let consumer = client.consumer(ConsumerOptions { read_committed: false, ..ConsumerOptions::default() });
         consumer.assign([(topic_partition(0), Some(Offset(0)))]).await?;
         let values: Vec<_> = read(&consumer, 4).await?.into_iter().filter_map(|record| record.value).collect();
         assert_eq!(values[..4], ["a", "a", "a", "e"]);

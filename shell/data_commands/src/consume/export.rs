@@ -22,7 +22,7 @@ pub async fn warn_of_transactions(session: &Session, ends: &Offsets, read_commit
     } else {
         eprintln!(
             "warning: {partition} has transactional producers; the output includes any aborted records, and importing \
-             it would commit them. Use --read-committed"
+             it would commit them. Remove --read-uncommitted"
         );
     }
 }

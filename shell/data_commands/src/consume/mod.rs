@@ -121,9 +121,12 @@ pub struct Consume {
     /// Exit at the end offsets that the partitions had at startup
     #[arg(long, short, visible_alias = "exit-eof")]
     exit_at_end: bool,
-    /// Skip aborted records and stop at open transactions; use it to export or copy a topic
+    /// Skip aborted records and stop at open transactions (the default)
     #[arg(long)]
     read_committed: bool,
+    /// Also print the records of aborted and open transactions
+    #[arg(long, conflicts_with_all = ["read_committed", "latest"])]
+    read_uncommitted: bool,
     /// The output template for each record
     #[arg(long, short, value_name = "TEMPLATE", default_value = "%v", value_parser = Template::parse, conflicts_with = "json")]
     format: Template,
@@ -171,7 +174,7 @@ pub fn given(session: &Session, group: Option<&str>) -> Result<ConsumerOptions, 
     for (name, flag) in [
         ("group.id", "--group"),
         ("auto.offset.reset", "--from-beginning or --offset"),
-        ("isolation.level", "--read-committed"),
+        ("isolation.level", "--read-committed or --read-uncommitted"),
         ("enable.auto.commit", "--group, which commits the printed records"),
         ("auto.commit.interval.ms", "--group, which commits the printed records"),
     ] {
@@ -211,7 +214,6 @@ impl Consume {
             return Err(CliError::usage("--latest takes one topic"));
         }
         self.offset = since.map(|since| Start::Place(OffsetSpec::Time(since))).or(self.offset);
-        self.read_committed |= self.selection.key().is_some();
         if self.is_key_lookup() || until.is_some() {
             (self.from_beginning, self.exit_at_end) = (self.offset.is_none(), true);
         }
@@ -300,9 +302,9 @@ impl Consume {
             auto_commit_ms: Some(COMMIT_EVERY_MS),
             ..given.group.take().unwrap_or_default()
         });
-        let reset = if self.from_beginning { AutoOffsetReset::Earliest } else { AutoOffsetReset::Latest };
+        let reset = if self.from_beginning { AutoOffsetReset::Earliest } else { AutoOffsetReset::Nearest };
         let reset = if self.offset.is_some() { AutoOffsetReset::None } else { reset };
-        let (read_committed, poll_records_max) = (self.read_committed, RECORDS_AT_ONCE);
+        let (read_committed, poll_records_max) = (!self.read_uncommitted, RECORDS_AT_ONCE);
         Ok(ConsumerOptions { group, reset, read_committed, poll_records_max, ..given })
     }
 
@@ -394,7 +396,7 @@ impl ConsumeLoop<'_> {
             }
             self.ends = self.end(topic_partitions.clone()).await?;
             if self.command.is_export() && !self.command.is_key_lookup() {
-                export::warn_of_transactions(self.session, &self.ends, self.command.read_committed).await;
+                export::warn_of_transactions(self.session, &self.ends, !self.command.read_uncommitted).await;
             }
             let starts = self.command.starts(self.session, topic_partitions, &self.ends).await?;
             let left = |(partition, start): (&TopicPartition, &Offset)| {
@@ -489,7 +491,7 @@ impl ConsumeLoop<'_> {
         Ok(())
     }
 
-    /// The current end offsets: the last stable offsets with --read-committed.
+    /// The current end offsets: the last stable offsets, except with --read-uncommitted.
     async fn end(&self, partitions: Vec<TopicPartition>) -> Result<Offsets, CliError> {
         if self.command.is_key_lookup() {
             // Committed records can follow an open transaction, so a lookup waits for it to end.

@@ -116,6 +116,9 @@ pub fn random_group(prefix: &str) -> Result<String, CliError> {
     Ok(format!("{prefix}-{}", u128::from_be_bytes(random_uuid()?.0) % 100_000))
 }
 
+/// Where Kafka's defaults differ from those of the Rust client.
+const KAFKA_DEFAULTS: [(&str, &str); 2] = [("auto.offset.reset", "latest"), ("isolation.level", "read_uncommitted")];
+
 /// A consumer of what `--topic`, `--include` and `--partition` select.
 pub struct Source<'a> {
     given: &'a Arguments,
@@ -128,7 +131,9 @@ pub struct Source<'a> {
 impl<'a> Source<'a> {
     pub async fn open(given: &'a Arguments, session: &'a Session, is_anonymous: bool) -> Result<Source<'a>, CliError> {
         let failed = session.context("starting the consumer");
-        let options = ConsumerConfig::from_map(session.connection.of(CONSUMER)).map_err(&failed)?.options;
+        let mut properties = session.connection.of(CONSUMER);
+        properties.extend(KAFKA_DEFAULTS.into_iter().filter(|(name, _)| !session.connection.given(name)));
+        let options = ConsumerConfig::from_map(properties).map_err(&failed)?.options;
         let groupless = ConsumerOptions { group: None, ..options.clone() };
         if let Some(partition) = given.number("partition")? {
             let consumer = session.client.consumer(groupless);

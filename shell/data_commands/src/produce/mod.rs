@@ -62,7 +62,7 @@ Examples:
   vltava produce rivers --file rivers.csv --from-csv --key-field name
   vltava produce maps --whole --key moldau --file moldau.png
   vltava produce rivers --partition 3 --header source=gauge --acks 1
-  vltava consume rivers --from-beginning --exit-at-end --read-committed --json \\
+  vltava consume rivers --from-beginning --exit-at-end --json \\
     | vltava produce copy --from-json"
 )]
 pub struct Produce {

@@ -24,6 +24,8 @@ const BUFFERS_MAX: usize = 64;
 /// `auto.offset.reset`: where to start if there is no committed offset or the position is out of range.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum AutoOffsetReset {
+    /// The default: at the end of the log, but at its start if retention has deleted the record at the position.
+    Nearest,
     /// At the log start offset.
     Earliest,
     /// At the end of the log.
@@ -37,7 +39,7 @@ pub enum AutoOffsetReset {
 impl AutoOffsetReset {
     fn place(self, wall: Timestamp) -> OffsetSpec {
         match self {
-            AutoOffsetReset::Earliest => OffsetSpec::Earliest,
+            AutoOffsetReset::Earliest | AutoOffsetReset::Nearest => OffsetSpec::Earliest,
             AutoOffsetReset::Latest | AutoOffsetReset::None => OffsetSpec::Latest,
             AutoOffsetReset::ByDuration(ms) => OffsetSpec::Time(Timestamp(wall.0.saturating_sub_unsigned(ms))),
         }
@@ -236,7 +238,8 @@ impl Fetcher {
     }
 
     pub fn assign(&mut self, partition: TopicPartition, from: Option<Position>) {
-        let state = from.map_or(State::Unknown(self.options.reset), |_| State::At);
+        let reset = Some(self.options.reset).filter(|reset| *reset != AutoOffsetReset::Nearest);
+        let state = from.map_or(State::Unknown(reset.unwrap_or(AutoOffsetReset::Latest)), |_| State::At);
         self.assignments += 1;
         let new = PartitionState::new(state, from.unwrap_or(NO_POSITION));
         self.states.insert(partition, PartitionState { assignment: self.assignments, ..new });

@@ -107,6 +107,11 @@ impl Fetcher {
                 }
                 if !partition.error_code.is_ok() {
                     self.on_error(context, &topic_partition, partition.error_code);
+                } else if reset == AutoOffsetReset::Nearest
+                    && partition_state.reset_from.is_none_or(|from| from.0 > partition.offset)
+                {
+                    // The position was not below the log start offset.
+                    partition_state.state = State::Unknown(AutoOffsetReset::Latest);
                 } else if partition.offset >= 0 {
                     let epoch = LeaderEpoch(partition.leader_epoch);
                     let to = Offset(partition.offset);

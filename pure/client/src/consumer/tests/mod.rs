@@ -451,6 +451,7 @@ impl Fake {
                 false => ErrorCode::OFFSET_OUT_OF_RANGE,
             },
             high_watermark: self.log.end,
+            last_stable_offset: self.log.end,
             records: Some(Records::Bytes(records.collect())),
             ..Default::default()
         }
