@@ -114,8 +114,9 @@ impl<'a, 'b> Redrive<'a, 'b> {
             ..GroupOptions::default()
         };
         let (group, reset, poll_records_max) = (Some(group), AutoOffsetReset::Earliest, POLL_RECORDS);
-        let consumer =
-            session.client().consumer(ConsumerOptions { group, reset, poll_records_max, ..Default::default() });
+        // It must read the same letters as a dry run.
+        let options = ConsumerOptions { group, read_committed: false, reset, poll_records_max, ..Default::default() };
+        let consumer = session.client().consumer(options);
         let (producer, originals) = (producer(session, Codec::None), Originals::new(session));
         Redrive { tally, consumer, producer, originals, committed: BTreeMap::new() }
     }

@@ -69,8 +69,13 @@ impl<'a> Scan<'a> {
         mut ranges: BTreeMap<TopicPartition, Range<Offset>>,
     ) -> Scan<'a> {
         ranges.retain(|_, range| !range.is_empty());
-        let options =
-            ConsumerOptions { reset: AutoOffsetReset::Earliest, fetch_wait_ms: 10, ..ConsumerOptions::default() };
+        // The ranges end at high watermarks.
+        let options = ConsumerOptions {
+            read_committed: false,
+            reset: AutoOffsetReset::Earliest,
+            fetch_wait_ms: 10,
+            ..ConsumerOptions::default()
+        };
         let (consumer, originals) = (session.client().consumer(options), Originals::new(session));
         Scan { session, queue, consumer, originals, ranges, polled: VecDeque::new() }
     }

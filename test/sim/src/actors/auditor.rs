@@ -44,6 +44,7 @@ impl Auditor {
     pub fn new(options: &Options, oracle: SharedOracle, topics: Vec<Text>) -> Auditor {
         let reader = ConsumerOptions {
             cluster: options.clone(),
+            read_committed: false,
             reset: AutoOffsetReset::Earliest,
             ..ConsumerOptions::default()
         };

@@ -30,6 +30,7 @@ impl Undeleter {
     pub fn new(options: Options, oracle: SharedOracle, topic: NewTopic, unread: Unread) -> Undeleter {
         let reader = ConsumerOptions {
             cluster: options.clone(),
+            read_committed: false,
             reset: AutoOffsetReset::Earliest,
             ..ConsumerOptions::default()
         };

@@ -18,6 +18,8 @@ pub async fn of(session: &Session, unread: &[Unread]) -> Ages {
     let (mut ages, mut kept) = (Ages::new(), None);
     let deadline = Instant::now() + session.connection.request_timeout();
     let options = || ConsumerOptions {
+        // The lag counts up to the high watermark.
+        read_committed: false,
         reset: AutoOffsetReset::Earliest,
         fetch_wait_ms: 10,
         // A broker returns a larger first batch all the same.

@@ -114,7 +114,7 @@ impl Observer {
         topic_partition: TopicPartition,
         offsets: std::ops::Range<Offset>,
     ) -> Result<(), Error> {
-        let consumer = self.client.consumer(ConsumerOptions::default());
+        let consumer = self.client.consumer(ConsumerOptions { read_committed: false, ..ConsumerOptions::default() });
         consumer.assign([(topic_partition.clone(), Some(offsets.start))]).await?;
         let text = |field: &Option<Bytes>| {
             field.as_ref().map_or("null".to_owned(), |bytes| format!("'{}'", bytes.escape_ascii()))

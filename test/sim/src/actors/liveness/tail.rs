@@ -22,8 +22,12 @@ impl Tail {
         oracle: SharedOracle,
         observations: SharedObservations,
     ) -> Tail {
-        let consumer =
-            Consumer::new(ConsumerOptions { cluster, reset: AutoOffsetReset::Earliest, ..ConsumerOptions::default() });
+        let consumer = Consumer::new(ConsumerOptions {
+            cluster,
+            read_committed: false,
+            reset: AutoOffsetReset::Earliest,
+            ..ConsumerOptions::default()
+        });
         Tail { host: Host::new(consumer), unassigned: Some(partitions), oracle, observations }
     }
 
