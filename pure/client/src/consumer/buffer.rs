@@ -70,7 +70,16 @@ struct Open {
     header: Header,
 }
 
+/// A buffer as it was fetched.
+struct Origin {
+    start: Offset,
+    records: Bytes,
+    aborted: Option<Vec<(Offset, ProducerId)>>,
+}
+
 pub struct Buffer {
+    /// `None` once it is detached or trimmed.
+    origin: Option<Origin>,
     rest: Bytes,
     open: Option<Open>,
     /// The records that `trim` has left instead of batches.
@@ -95,9 +104,10 @@ impl std::fmt::Debug for Buffer {
 }
 
 impl Buffer {
-    /// Buffers fetched records. Returns `None` if they contain no complete batch.
+    /// Buffers the records that were fetched from `start`. Returns `None` if they contain no complete batch.
     pub fn new(
         records: Bytes,
+        start: Offset,
         aborted: Option<Vec<(Offset, ProducerId)>>,
         check_crcs: bool,
         ends: Ends,
@@ -116,6 +126,7 @@ impl Buffer {
         });
         let aborting = BTreeSet::new();
         Some(Buffer {
+            origin: Some(Origin { start, records: records.clone(), aborted: aborted.clone() }),
             rest: records,
             open: None,
             kept: VecDeque::new(),
@@ -140,7 +151,7 @@ impl Buffer {
             // The open batch is decoded again, which skips the records below the position.
             let open = self.open.take().map(|open| open.batch).unwrap_or_default();
             self.rest = [&open[..], &self.rest[..]].concat().into();
-            self.detached_bytes = Some(self.rest.len());
+            (self.origin, self.detached_bytes) = (None, Some(self.rest.len()));
         }
     }
 
@@ -156,9 +167,32 @@ impl Buffer {
             self.next = Position { offset: record.offset.next(), epoch: record.leader_epoch };
             kept.push_back(record.detached());
         }
-        (self.rest, self.open, self.broken) = (Bytes::new(), None, None);
+        (self.origin, self.rest, self.open, self.broken) = (None, Bytes::new(), None, None);
         (self.kept, self.detached_bytes) = (kept, Some(kept_bytes));
         self.is_trimmed()
+    }
+
+    pub fn can_restart(&self) -> bool {
+        self.origin.is_some()
+    }
+
+    /// Makes all its records readable again, if it still has them. Returns the offset that they were fetched from.
+    pub fn restart(&mut self) -> Option<Offset> {
+        let Origin { start, records, aborted } = self.origin.as_ref()?;
+        (self.rest, self.aborted) = (records.clone(), aborted.clone());
+        (self.open, self.broken) = (None, None);
+        self.aborting.clear();
+        Some(*start)
+    }
+
+    /// Drops the batches below `offset`. Returns whether the buffer is exhausted.
+    ///
+    /// # Errors
+    /// One of them, or the next, is not a valid record batch.
+    pub fn skip_to(&mut self, offset: Offset) -> Result<bool, ErrorCode> {
+        self.open.take_if(|open| open.header.next_offset() <= offset);
+        self.kept.retain(|record| record.offset >= offset);
+        self.read(&mut offset.into(), 0, &mut Vec::new())
     }
 
     pub fn is_trimmed(&self) -> bool {
@@ -245,10 +279,12 @@ impl Buffer {
             return Err(ErrorCode::CORRUPT_MESSAGE);
         }
         let batch = self.rest.split_to(length);
+        // Also for a batch that a seek has skipped, because it may end an aborted transaction.
+        let is_hidden = self.is_hidden(&header, &batch)?;
         if header.next_offset() <= position.offset {
             return Ok(Step::On);
         }
-        if self.is_hidden(&header, &batch)? {
+        if is_hidden {
             *position = Position { offset: header.next_offset(), epoch: header.leader_epoch };
             return Ok(Step::On);
         }

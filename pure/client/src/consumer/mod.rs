@@ -185,12 +185,12 @@ impl Consumer {
         if let Some(group) = &mut self.group {
             group.unsubscribe(&mut context, &mut self.fetcher);
         }
-        self.fetcher.unassign_all();
+        self.fetcher.retain(|_| false);
         self.drive(now);
     }
 
-    /// Replaces the assignment with these partitions. Each starts at its given offset, or else at the group's committed
-    /// offset, or else according to `auto.offset.reset`.
+    /// Replaces the assignment with these partitions. Each starts at its given offset. Without one, it continues if it
+    /// was assigned manually before, or else starts at the group's committed offset or according to `auto.offset.reset`.
     pub fn assign(&mut self, now: Now, partitions: impl IntoIterator<Item = (TopicPartition, Option<Offset>)>) {
         if self.pattern.is_some() || self.group.as_ref().is_some_and(Group::is_subscribed) {
             self.unsubscribe(now);
@@ -199,13 +199,16 @@ impl Consumer {
         if let Some(group) = &mut self.group {
             group.commit_before(&mut context, &self.fetcher);
         }
-        self.fetcher.unassign_all();
-        let partitions: Vec<_> = partitions.into_iter().collect();
-        let topics: BTreeSet<&Text> = partitions.iter().map(|((topic, _), _)| topic).collect();
+        let partitions: BTreeMap<TopicPartition, Option<Offset>> = partitions.into_iter().collect();
+        self.fetcher.retain(|partition| partitions.get(partition) == Some(&None));
+        let topics: BTreeSet<&Text> = partitions.keys().map(|(topic, _)| topic).collect();
         self.cluster.retain_wanted(|topic| topics.contains(topic));
         let mut awaiting_offsets = BTreeSet::new();
         for (partition, from) in partitions {
             self.cluster.want(now.at, &partition.0);
+            if self.fetcher.assignment(&partition).is_some() {
+                continue;
+            }
             if from.is_none() && self.group.is_some() {
                 awaiting_offsets.insert(partition);
             } else {

@@ -115,8 +115,9 @@ impl Consumer {
         }
     }
 
-    /// Assigns partitions manually, replacing any subscription or assignment. Each starts at the given offset, or else
-    /// at the group's committed offset, or else according to `auto.offset.reset`.
+    /// Assigns partitions manually, replacing any subscription or assignment. Each starts at the given offset.
+    /// Without one, a partition of the previous `assign` continues, and stays paused if it was. Any other starts at the
+    /// group's committed offset, or else according to `auto.offset.reset`.
     pub async fn assign(
         &self,
         partitions: impl IntoIterator<Item = (TopicPartition, Option<Offset>)>,

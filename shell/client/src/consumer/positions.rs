@@ -8,7 +8,8 @@ use client::{AutoOffsetReset, Now, Offset, OffsetAndMetadata, Position, Timestam
 use std::collections::{BTreeMap, BTreeSet};
 
 impl Consumer {
-    /// Sets the position of an assigned partition.
+    /// Sets the position of an assigned partition. A seek into the last poll's records, or into those that are already
+    /// fetched, needs no new fetch.
     ///
     /// # Errors
     /// [`Error::NotAssigned`] if the partition is not assigned. The other seek methods, `pause` and `resume` fail
@@ -44,10 +45,12 @@ impl Consumer {
         partitions: impl IntoIterator<Item = TopicPartition>,
         to: Result<Position, AutoOffsetReset>,
     ) -> Result<(), Error> {
-        self.each(partitions, |state, now, partition| {
+        let moved = self.each(partitions, |state, now, partition| {
             state.on_seek(partition);
             state.engine.seek(now, partition, to)
-        })
+        });
+        self.wakeup.notify_waiters();
+        moved
     }
 
     /// Stops returning records from these partitions. They stay assigned.
@@ -75,9 +78,9 @@ impl Consumer {
         Ok(())
     }
 
-    /// Returns the assigned partitions, except those whose committed offset is still being fetched.
+    /// Returns the assigned partitions, including those whose position is not known yet.
     pub fn assignment(&self) -> Result<BTreeSet<TopicPartition>, Error> {
-        self.shared.with(|state, _| state.engine.assigned().map(|(partition, _)| partition.clone()).collect())
+        self.shared.with(|state, _| state.engine.owned())
     }
 
     /// Returns the paused partitions.

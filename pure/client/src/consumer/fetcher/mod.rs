@@ -8,6 +8,7 @@ mod oversized;
 mod recreation;
 mod requests;
 mod responses;
+mod seeking;
 
 use super::buffer::{Buffer, ConsumedRecord, Ends, Position};
 use super::fetch_session::{FetchSession, FetchTarget};
@@ -96,6 +97,8 @@ struct PartitionState {
     /// The leader epoch in which the pending lookup was sent. Its result says nothing about a later leader's log.
     looked_up: LeaderEpoch,
     queue: VecDeque<Buffer>,
+    /// The buffers that the last poll has finished, for a seek back into its records.
+    spent: Vec<Buffer>,
     is_paused: bool,
     /// The preferred read replica, and when it expires (KIP-392).
     preferred: Option<(NodeId, Instant)>,
@@ -124,8 +127,14 @@ impl PartitionState {
     /// Gives up a position that is not in the log.
     fn reset(&mut self, reset: AutoOffsetReset) {
         self.reset_from = Some(self.position.offset);
-        self.metadata = None;
+        self.forget_records();
         self.state = State::Unknown(reset);
+    }
+
+    /// The log has changed, so the same offsets may now hold other records.
+    fn forget_records(&mut self) {
+        self.metadata = None;
+        self.spent.clear();
     }
 
     /// The first offset that was polled and may not be processed yet.
@@ -209,6 +218,8 @@ pub struct Fetcher {
     lookups: BTreeMap<Call, Vec<TopicPartition>>,
     /// The partitions with buffered records, in polling order.
     turn: VecDeque<TopicPartition>,
+    /// The partitions with spent buffers.
+    with_spent: Vec<TopicPartition>,
     /// The number of fetch responses, and the bytes of records in them.
     pub response_count: u64,
     pub response_bytes: u64,
@@ -230,6 +241,7 @@ impl Fetcher {
 
     pub fn set_mode(&mut self, mode: Mode) {
         if mode == Mode::Split && self.mode != mode {
+            self.drop_spent();
             self.states.values_mut().flat_map(|partition_state| &mut partition_state.queue).for_each(Buffer::detach);
         }
         if std::mem::replace(&mut self.mode, mode) == Mode::Polled {
@@ -249,25 +261,8 @@ impl Fetcher {
         self.states.remove(partition);
     }
 
-    pub fn unassign_all(&mut self) {
-        self.states.clear();
-    }
-
-    /// Moves the position. Returns false if the partition is not assigned.
-    pub fn seek(&mut self, partition: &TopicPartition, to: Result<Position, AutoOffsetReset>) -> bool {
-        let Some(partition_state) = self.states.get_mut(partition) else { return false };
-        let state = to.map_or_else(State::Unknown, |_| State::At);
-        let PartitionState { is_paused, assignment, stored, polled_after, position, .. } = *partition_state;
-        // Only unprocessed records keep the commit behind the new position.
-        let stored = stored.filter(|stored| *stored < position.offset);
-        *partition_state = PartitionState {
-            is_paused,
-            assignment,
-            stored,
-            polled_after,
-            ..PartitionState::new(state, to.unwrap_or(NO_POSITION))
-        };
-        true
+    pub fn retain(&mut self, is_kept: impl Fn(&TopicPartition) -> bool) {
+        self.states.retain(|partition, _| is_kept(partition));
     }
 
     /// Pauses or resumes a partition. Returns false if it is not assigned.
@@ -303,6 +298,7 @@ impl Fetcher {
     /// In `Mode::Polled`, marks the records returned so far as processed.
     pub fn mark_processed(&mut self) {
         self.marks += 1;
+        self.drop_spent();
     }
 
     /// The offsets below which all records are processed.
@@ -407,7 +403,10 @@ impl Fetcher {
                     let is_busy = |(node, _)| self.fetches.values().any(|fetch| fetch.node == node);
                     has_room |= !partition_state.sized.is_some_and(is_busy);
                     self.turn.pop_front();
-                    partition_state.queue.pop_front();
+                    if let Some(spent) = partition_state.queue.pop_front().filter(Buffer::can_restart) {
+                        partition_state.spent.push(spent);
+                        self.with_spent.push(partition.clone());
+                    }
                     if !partition_state.queue.is_empty() {
                         self.turn.push_back(partition.clone());
                     }

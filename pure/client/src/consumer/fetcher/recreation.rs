@@ -21,7 +21,7 @@ impl Fetcher {
                 continue;
             }
             partition_state.queue.clear();
-            partition_state.metadata = None;
+            partition_state.forget_records();
             (partition_state.end, partition_state.preferred, partition_state.error) = (None, None, None);
             if self.options.reset == AutoOffsetReset::None {
                 let position = std::mem::replace(&mut partition_state.position, super::NO_POSITION).offset;

@@ -174,7 +174,8 @@ impl Fetcher {
             (_, Some(end)) => {
                 let (from, to) = (partition_state.position.offset, end.offset);
                 self.notices.push(ConsumerNotice::Truncated { partition: partition.clone(), from, to });
-                (partition_state.position, partition_state.metadata) = (end, None);
+                partition_state.position = end;
+                partition_state.forget_records();
                 partition_state.mark_validated();
             }
             (reset, None) => partition_state.reset(reset),
@@ -306,7 +307,8 @@ impl Fetcher {
         let aborted = data.aborted_transactions.iter().flatten();
         let aborted = aborted.map(|aborted| (Offset(aborted.first_offset), ProducerId(aborted.producer_id)));
         let aborted = read_committed.then(|| aborted.collect());
-        if let Some(mut buffer) = Buffer::new(records.clone(), aborted, self.options.check_crcs, ends) {
+        let start = partition_state.next().offset;
+        if let Some(mut buffer) = Buffer::new(records.clone(), start, aborted, self.options.check_crcs, ends) {
             if self.mode == Mode::Split {
                 partition_state.batch_bytes = buffer.largest_batch_bytes();
                 partition_state.turn.began = now;

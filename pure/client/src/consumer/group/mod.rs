@@ -165,8 +165,8 @@ impl Group {
 
     /// Assigns partitions manually, starting from the group's committed offsets.
     pub fn assign(&mut self, now: Instant, awaiting_offsets: BTreeSet<TopicPartition>) {
+        self.paused.retain(|partition| awaiting_offsets.contains(partition));
         self.awaiting_offsets = awaiting_offsets;
-        self.paused.clear();
         self.offset_fetch = None;
         (self.is_manual, self.has_subscribed) = (true, false);
         self.next_auto_commit = now.plus_ms(self.options.auto_commit_ms.unwrap_or(0));

@@ -48,7 +48,9 @@ const ENDS: Ends = Ends {
 
 /// Reads everything, `room` records at a time. Returns their offsets, with a bar after each read.
 fn read(bytes: Bytes, aborted: Option<Vec<(Offset, ProducerId)>>, from: i64, room: usize) -> String {
-    let Some(mut buffer) = Buffer::new(bytes, aborted, true, ENDS) else { return "nothing whole".to_owned() };
+    let Some(mut buffer) = Buffer::new(bytes, Offset(from), aborted, true, ENDS) else {
+        return "nothing whole".to_owned();
+    };
     let mut position = Position::from(Offset(from));
     let mut shown = Vec::new();
     loop {
