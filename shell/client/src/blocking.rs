@@ -15,9 +15,11 @@
 //! # }
 //! ```
 
+use crate::consumer::ListenerResult;
 use crate::{
     ConsumerConfig, ConsumerRecords, DeliveryError, DeliveryFuture, Error, GroupMetadata, Offset, OffsetAndMetadata,
-    Partition, ProducerConfig, ProducerRecord, RebalanceListener, RecordMetadata, Text, Timestamp, TopicPartition,
+    Partition, ProducerConfig, ProducerRecord, Rebalance, RebalanceFn, RebalanceListener, RecordMetadata, Text,
+    Timestamp, TopicPartition,
 };
 use std::collections::BTreeMap;
 use std::pin::pin;
@@ -124,6 +126,19 @@ impl Consumer {
     /// As [`crate::Consumer::new`].
     pub fn new(config: ConsumerConfig) -> Result<Consumer, Error> {
         crate::Consumer::new(config).map(Consumer)
+    }
+
+    /// Blocks on [`crate::Consumer::on_rebalance`].
+    pub fn on_rebalance<F>(&self, listener: F)
+    where
+        F: AsyncFn(&crate::Consumer, Rebalance) -> ListenerResult
+            + for<'a> RebalanceFn<'a>
+            + Clone
+            + Send
+            + Sync
+            + 'static,
+    {
+        wait(self.0.on_rebalance(listener));
     }
 }
 

@@ -27,6 +27,8 @@ pub enum Error {
     Serialization(String),
     /// A transactional operation failed. Its [`ErrorGroup`] says how to recover.
     Transaction(TransactionError),
+    /// The rebalance listener has failed with this message.
+    Listener(String),
     /// The client was closed.
     Closed,
     /// The subscription pattern is not a valid regular expression.
@@ -72,6 +74,7 @@ impl Error {
             | Error::TimedOut { .. }
             | Error::Disconnected { .. }
             | Error::Unsupported
+            | Error::Listener(_)
             | Error::Closed
             | Error::BadPattern(_)
             | Error::NotAssigned { .. }
@@ -142,6 +145,7 @@ impl fmt::Display for Error {
             Error::BadOption(problem) | Error::Serialization(problem) | Error::Authentication(problem) => {
                 f.write_str(problem)
             }
+            Error::Listener(why) => write!(f, "the rebalance listener failed: {why}"),
             Error::Closed => f.write_str("the client is closed"),
             Error::BadPattern(why) => write!(f, "invalid topic pattern {why}"),
             Error::NotAssigned { partition: (topic, partition) } => {

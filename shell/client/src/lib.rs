@@ -93,6 +93,7 @@ pub use client::{Discovery, Target, host_and_port, is_loopback, is_wildcard};
 pub use connection::Cause;
 pub use consumer::{Consumer, ConsumerRecords, PartitionStream, RebalanceFuture, RebalanceListener, RecordStream};
 pub use consumer::{FailedRecord, FailureAction, ProcessError, ProcessOptions};
+pub use consumer::{Rebalance, RebalanceFn};
 pub use error::Error;
 pub use options::{
     ADMIN, AdminConfig, CONSUMER, ClientConfig, ConsumerConfig, Definition, PRODUCER, ProducerConfig, SHARE_CONSUMER,

@@ -11,7 +11,8 @@ mod records;
 mod state;
 mod stream;
 
-pub use listener::{RebalanceFuture, RebalanceListener};
+pub(crate) use listener::ListenerResult;
+pub use listener::{Rebalance, RebalanceFn, RebalanceFuture, RebalanceListener};
 pub use partitions::PartitionStream;
 pub use process::{FailedRecord, FailureAction, ProcessError, ProcessOptions};
 pub use records::ConsumerRecords;
@@ -26,6 +27,7 @@ use client::{
     ConsumedRecord, ConsumerMetrics, ConsumerOptions, ErrorCode, GroupMetadata, Instant, Now, Offset, PartitionRecords,
     Text, TopicPartition,
 };
+use listener::Callbacks;
 use rebalance::{Change, DetachOnDrop, Listener, PendingCallback};
 use state::{ConsumerState, PollStep};
 use std::sync::Arc;
@@ -173,14 +175,45 @@ impl Consumer {
 
     /// Sets the rebalance listener. Waits for a running callback to finish.
     pub async fn set_listener(&self, listener: impl RebalanceListener + 'static) {
-        let mut listener: Box<dyn RebalanceListener> = Box::new(listener);
-        let swapped = self.run_steps(|state, _| {
-            state.listener_step().unwrap_or_else(|| {
-                if let Listener::Idle(current) = &mut state.listener {
-                    std::mem::swap(current, &mut listener);
-                }
+        self.set_callbacks(Callbacks::Methods(Box::new(listener))).await;
+    }
+
+    /// Sets an async closure as the rebalance listener. It runs like the methods of a [`RebalanceListener`], and each
+    /// call uses a clone of it, so share state through an `Arc`.
+    ///
+    /// Its error becomes an [`Error::Listener`] of the call that ran it. After a failed [`Rebalance::Assigned`], no record
+    /// is returned until a later poll has repeated that call successfully. Revoked partitions are released all the same,
+    /// except that a failed `unsubscribe` keeps the subscription. A failed `close` leaves without its automatic commit.
+    ///
+    /// ```no_run
+    /// # async fn example(consumer: vltava_client::Consumer) {
+    /// use vltava_client::Rebalance;
+    ///
+    /// consumer
+    ///     .on_rebalance(async |consumer, rebalance| {
+    ///         if let Rebalance::Assigned(partitions) = rebalance {
+    ///             consumer.seek_to_beginning(partitions).await?;
+    ///         }
+    ///         Ok(())
+    ///     })
+    ///     .await;
+    /// # }
+    /// ```
+    pub async fn on_rebalance<F>(&self, listener: F)
+    where
+        F: AsyncFn(&Consumer, Rebalance) -> ListenerResult + for<'a> RebalanceFn<'a> + Clone + Send + Sync + 'static,
+    {
+        self.set_callbacks(Callbacks::of_closure(listener)).await;
+    }
+
+    async fn set_callbacks(&self, mut callbacks: Callbacks) {
+        let swapped = self.run_steps(|state, _| match &mut state.listener {
+            Listener::Running { .. } => PollStep::Listener,
+            // The next poll still reports a failure of the former listener.
+            Listener::Idle(current) | Listener::Failed(current, _) => {
+                std::mem::swap(current, &mut callbacks);
                 PollStep::Ready(())
-            })
+            }
         });
         if let Err(error) = swapped.await {
             tracing::error!(%error, "failed to set the rebalance listener");
@@ -203,6 +236,8 @@ impl Consumer {
     ///
     /// [`Error::Refused`] for as long as the coordinator rejects the member. With `TOPIC_AUTHORIZATION_FAILED` or
     /// `INVALID_TOPIC_EXCEPTION`, it recurs periodically while other topics are still consumed.
+    ///
+    /// [`Error::Listener`] if the closure of [`Consumer::on_rebalance`] fails.
     pub async fn poll(&self, timeout: Duration) -> Result<ConsumerRecords, Error> {
         let timeout_us = u64::try_from(timeout.as_micros()).unwrap_or(u64::MAX);
         let mut deadline = None;

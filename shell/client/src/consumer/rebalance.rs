@@ -3,8 +3,9 @@
 //! A pending callback belongs to the consumer, and any call that waits for it polls it. If that call is cancelled, the
 //! callback moves to a thread of its own, because it may hold a lock that the application needs before its next poll.
 
+use super::listener::Callbacks;
 use super::state::{ConsumerState, PollStep};
-use super::{Consumer, RebalanceFuture, RebalanceListener, Role};
+use super::{Consumer, Rebalance, RebalanceFuture, Role};
 use crate::error::Error;
 use crate::panics::{self, Panic, lock};
 use client::{ConsumerEvent, Now, TopicPartition};
@@ -16,14 +17,19 @@ use tracing::Instrument;
 use tracing::instrument::WithSubscriber;
 
 pub(super) enum Listener {
-    Idle(Box<dyn RebalanceListener>),
+    Idle(Callbacks),
     /// A callback has the listener. Dropping the sender cancels it.
     Running {
         _cancel: oneshot::Sender<()>,
         change: Change,
     },
-    /// The next poll resumes this panic.
-    Panicked(Box<dyn RebalanceListener>, Panic),
+    /// The next poll reports this failure.
+    Failed(Callbacks, Failure),
+}
+
+pub(super) enum Failure {
+    Error(Error),
+    Panic(Panic),
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -36,7 +42,7 @@ pub(super) enum Change {
 }
 
 pub(super) struct Callback {
-    listener: Box<dyn RebalanceListener>,
+    listener: Callbacks,
     change: Change,
     partitions: Vec<TopicPartition>,
     cancelled: oneshot::Receiver<()>,
@@ -70,7 +76,7 @@ impl Wake for WakeCalls {
 
 impl ConsumerState {
     pub(super) fn take_listener(&mut self) -> Listener {
-        std::mem::replace(&mut self.listener, Listener::Idle(Box::new(())))
+        std::mem::replace(&mut self.listener, Listener::Idle(Callbacks::default()))
     }
 
     /// What a call must do instead of its own work, unless the listener is idle.
@@ -78,11 +84,14 @@ impl ConsumerState {
         match self.listener {
             Listener::Idle(_) => return None,
             Listener::Running { .. } => return Some(PollStep::Listener),
-            Listener::Panicked(..) => {}
+            Listener::Failed(..) => {}
         }
-        let Listener::Panicked(listener, panic) = self.take_listener() else { return None };
+        let Listener::Failed(listener, failure) = self.take_listener() else { return None };
         self.listener = Listener::Idle(listener);
-        Some(PollStep::Panic(panic))
+        Some(match failure {
+            Failure::Error(error) => PollStep::Failed(error),
+            Failure::Panic(panic) => PollStep::Panic(panic),
+        })
     }
 
     pub(super) fn begin_callback<T>(&mut self, change: Change, partitions: Vec<TopicPartition>) -> PollStep<T> {
@@ -92,7 +101,7 @@ impl ConsumerState {
         PollStep::Callback(Callback { listener, change, partitions, cancelled })
     }
 
-    fn end_callback(&mut self, now: Now, callback: Callback, result: Result<(), Panic>) {
+    fn end_callback(&mut self, now: Now, callback: Callback, result: Result<(), Failure>) {
         match (callback.change, result.is_ok()) {
             (Change::Revoked, _) => self.engine.release(now),
             (Change::Unsubscribed, true) => {
@@ -114,7 +123,7 @@ impl ConsumerState {
         }
         self.listener = match result {
             Ok(()) => Listener::Idle(callback.listener),
-            Err(panic) => Listener::Panicked(callback.listener, panic),
+            Err(failure) => Listener::Failed(callback.listener, failure),
         };
     }
 }
@@ -150,7 +159,7 @@ impl Consumer {
         }
         self.run_steps(|state, _| match state.listener {
             Listener::Running { change: Change::Unsubscribed, .. } => PollStep::Listener,
-            Listener::Running { .. } | Listener::Idle(_) | Listener::Panicked(..) => PollStep::Ready(()),
+            Listener::Running { .. } | Listener::Idle(_) | Listener::Failed(..) => PollStep::Ready(()),
         })
         .await
     }
@@ -191,18 +200,20 @@ impl Consumer {
     async fn run_callback(self, mut callback: Callback) {
         let Callback { listener, change, partitions, cancelled } = &mut callback;
         let call = async {
-            match change {
-                Change::Assigned => listener.assigned(&self, partitions).await,
-                Change::Lost => listener.lost(&self, partitions).await,
-                Change::Unsubscribed | Change::Closed if partitions.is_empty() => {}
-                Change::Revoked | Change::Unsubscribed | Change::Closed => listener.revoked(&self, partitions).await,
-            }
+            let rebalance = match change {
+                Change::Assigned => Rebalance::Assigned,
+                Change::Lost => Rebalance::Lost,
+                Change::Unsubscribed | Change::Closed if partitions.is_empty() => return Ok(()),
+                Change::Revoked | Change::Unsubscribed | Change::Closed => Rebalance::Revoked,
+            };
+            listener.call(&self, rebalance(partitions.clone())).await
         };
         let result = tokio::select! {
             biased;
             _ = cancelled => return,
             result = panics::catch_async(call) => result,
         };
+        let result = result.map_err(Failure::Panic).and_then(|result| result.map_err(Failure::Error));
         // This fails only if the engine has already stopped.
         let _ = self.act(|state, now| state.end_callback(now, callback, result));
         self.wakeup.notify_waiters();

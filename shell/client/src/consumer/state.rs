@@ -1,5 +1,6 @@
 //! Adapts the consumer engine to the driver, and queues its events for the next poll.
 
+use super::listener::Callbacks;
 use super::partitions::Streams;
 use super::rebalance::{Callback, Change, Listener};
 use crate::driver::{Engine, forward};
@@ -78,7 +79,7 @@ impl ConsumerState {
             events: VecDeque::new(),
             commits: HashMap::new(),
             completed_commits: Vec::new(),
-            listener: Listener::Idle(Box::new(())),
+            listener: Listener::Idle(Callbacks::default()),
             recheck_at: None,
             missing: None,
             streams: Streams::default(),
