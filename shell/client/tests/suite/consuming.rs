@@ -415,6 +415,22 @@ fn manually_assigned_partitions_are_auto_committed() {
 }
 
 #[test]
+fn a_group_whose_next_record_was_deleted_resumes_at_the_first_remaining_one() {
+    with_cluster(async |bootstrap| {
+        let client = Client::connect(&bootstrap).await?;
+        produce(&client, vec![record(0, "a"); 4]).await?;
+        client.alter_offsets(readers(), BTreeMap::from([(topic_partition(0), Offset(1))])).await?;
+        client.delete_records(BTreeMap::from([(topic_partition(0), Some(Offset(2)))])).await?;
+        let options = [("bootstrap.servers", bootstrap), ("group.id", readers().to_string())];
+        let consumer = Consumer::new(ConsumerConfig::from_map(options)?)?;
+        consumer.assign([(topic_partition(0), None)]).await?;
+        assert_eq!(consumer.assignment()?, [topic_partition(0)].into());
+        assert_eq!(places(&consumer, 2).await?, [(0, 2), (0, 3)]);
+        Ok(())
+    });
+}
+
+#[test]
 fn by_duration_reset_skips_older_records() {
     with_cluster(async |bootstrap| {
         let client = Client::connect(&bootstrap).await?;

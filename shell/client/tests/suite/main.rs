@@ -11,6 +11,7 @@ mod harness;
 mod interruptions;
 mod librdkafka;
 mod named_partitioners;
+mod ownership;
 mod partition_streams;
 mod processing;
 mod producing;

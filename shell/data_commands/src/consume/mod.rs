@@ -125,7 +125,7 @@ pub struct Consume {
     #[arg(long)]
     read_committed: bool,
     /// Also print the records of aborted and open transactions
-    #[arg(long, conflicts_with_all = ["read_committed", "latest"])]
+    #[arg(long, conflicts_with_all = ["read_committed", "latest", "share_group"])]
     read_uncommitted: bool,
     /// The output template for each record
     #[arg(long, short, value_name = "TEMPLATE", default_value = "%v", value_parser = Template::parse, conflicts_with = "json")]

@@ -26,7 +26,6 @@ pub fn run(command: &Consume, group: &str) -> Result<(), CliError> {
     for (is_given, flag, config) in [
         (command.from_beginning, "--from-beginning", "share.auto.offset.reset=earliest"),
         (command.read_committed, "--read-committed", "share.isolation.level=read_committed"),
-        (command.read_uncommitted, "--read-uncommitted", "share.isolation.level=read_uncommitted"),
     ] {
         if is_given {
             let hint = format!(

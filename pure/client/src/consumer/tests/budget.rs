@@ -59,7 +59,7 @@ fn a_partition_with_a_backlog_uses_the_memory_of_idle_ones() {
 #[test]
 fn a_detached_buffer_frees_its_response_and_continues_within_a_batch() {
     let frame = Bytes::from([batch(at(0), &["a", "b"]), batch(at(2), &["c"])].concat());
-    let mut buffer = Buffer::new(frame.clone(), None, true, ENDS).expect("it has batches");
+    let mut buffer = Buffer::new(frame.clone(), Offset(0), None, true, ENDS).expect("it has batches");
     let (mut position, mut records) = (Position::from(Offset(0)), Vec::new());
     assert_eq!(buffer.read(&mut position, 1, &mut Vec::new()), Ok(false));
     buffer.detach();

@@ -6,6 +6,8 @@ mod connections;
 mod errors;
 mod late_responses;
 mod notices;
+mod ownership;
+mod seeking;
 
 use super::buffer::{Buffer, Ends};
 use super::*;
@@ -185,6 +187,9 @@ struct Fake {
     /// Every response of this API has this error, or with `fails_once` the next one.
     error: Option<(ApiKey, ErrorCode)>,
     fails_once: bool,
+    /// The hosts that accept connections and requests, but never respond.
+    hung: Vec<&'static str>,
+    coordinator: i32,
 }
 
 impl Fake {
@@ -222,6 +227,8 @@ impl Fake {
             other_member: None,
             error: None,
             fails_once: false,
+            hung: Vec::new(),
+            coordinator: 1,
         }
     }
 
@@ -266,6 +273,7 @@ impl Fake {
                     self.held.take_if(|held| held.1 == link);
                 }
                 Transmit::Identify { .. } => panic!("no broker in this test requires authentication"),
+                Transmit::Send { link, .. } if self.is_hung(link) => {}
                 Transmit::Send { link, bytes } => {
                     let mut reader = Reader::new(bytes.slice(4..));
                     let (key, header) = RequestHeader::read(&mut reader).expect("it is a request");
@@ -293,7 +301,14 @@ impl Fake {
         }
     }
 
+    fn is_hung(&self, link: LinkId) -> bool {
+        self.hosts.get(&link).is_some_and(|host| self.hung.contains(&host.as_str()))
+    }
+
     fn reply(&mut self, link: LinkId, id: i32, version: i16, response: &Response) {
+        if self.is_hung(link) {
+            return;
+        }
         let mut response = response.clone();
         if self.hosts[&link] != self.addresses[0] && self.preferred < 0 && self.addresses[0] != "b" {
             match response.key() {
@@ -462,8 +477,8 @@ impl Fake {
     fn coordinate(&mut self, request: Request) -> Response {
         match request {
             Request::FindCoordinator(_) => {
-                FindCoordinatorResponse { node_id: 1, host: self.addresses[0].into(), port: 1, ..Default::default() }
-                    .into()
+                let host = self.addresses[usize::from(self.coordinator == 2)].into();
+                FindCoordinatorResponse { node_id: self.coordinator, host, port: 1, ..Default::default() }.into()
             }
             Request::JoinGroup(request) => {
                 let protocol = &request.protocols[0];

@@ -88,7 +88,6 @@ async fn join_group(bootstrap: &str, group: &str, topic: &str) -> Result<Consume
         ("group.id", group),
         ("auto.offset.reset", "earliest"),
         ("enable.auto.commit", "false"),
-        ("isolation.level", "read_committed"),
     ])?)?;
     consumer.subscribe_to([topic]).await?;
     Ok(consumer)
@@ -110,21 +109,15 @@ async fn process_and_commit(consumer: &Consumer) -> Result<usize, Error> {
     Ok(records.count())
 }
 
-struct CommitOnRevoke;
-
-impl RebalanceListener for CommitOnRevoke {
-    fn revoked<'a>(&'a mut self, consumer: &'a Consumer, _: &'a [TopicPartition]) -> RebalanceFuture<'a> {
-        Box::pin(async move {
-            if let Err(error) = consumer.commit_sync().await {
-                eprintln!("commit failed: {error}");
-            }
-        })
-    }
-
-    // Lost partitions may already have a new owner, so it is too late to commit.
-    fn lost<'a>(&'a mut self, _: &'a Consumer, partitions: &'a [TopicPartition]) -> RebalanceFuture<'a> {
-        Box::pin(async move { eprintln!("lost {partitions:?}") })
-    }
+async fn commit_on_revoke(consumer: &Consumer) {
+    let listening = consumer.on_rebalance(async |consumer, rebalance| {
+        // Lost partitions may already have a new owner, so it is too late to commit those.
+        if let Rebalance::Revoked(_) = rebalance {
+            consumer.commit_sync().await?;
+        }
+        Ok(())
+    });
+    listening.await;
 }
 
 async fn replay(bootstrap: &str, partition: TopicPartition, since: Timestamp) -> Result<Consumer, Error> {
@@ -209,7 +202,7 @@ fn the_consumer_examples_commit_and_replay() {
         process(1, async || process_and_commit(&consumer).await).await?;
         assert_eq!(client.committed_offsets(readers()).await?[&topic_partition(0)], Offset(1));
 
-        consumer.set_listener(CommitOnRevoke).await;
+        commit_on_revoke(&consumer).await;
         produce(&client, vec![record(0, "b")]).await?;
         assert_eq!(values(&consumer, 1).await?, ["b"]);
         consumer.mark_processed();

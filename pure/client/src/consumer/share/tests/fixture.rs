@@ -337,5 +337,6 @@ fn describe(event: &ShareEvent) -> String {
         ShareEvent::TopicFailed { topic, code } => format!("{topic}: {code}"),
         ShareEvent::TopicMissing { topic } => format!("{topic} is missing"),
         ShareEvent::PollOverdue { .. } => "poll overdue".to_owned(),
+        ShareEvent::SessionExpired { .. } => "session expired".to_owned(),
     }
 }

@@ -268,6 +268,23 @@ fn a_consumer_that_stops_polling_releases_prefetched_records_and_leaves() {
 }
 
 #[test]
+fn a_member_without_heartbeats_releases_prefetched_records_and_rejoins() {
+    let (mut test, _) = with_records(at_most(1));
+    test.heartbeat_error = ErrorCode::COORDINATOR_LOAD_IN_PROGRESS;
+    for _ in 0..2 {
+        test.pass(LOCK_MS / 2);
+        test.confirm(1, OK);
+    }
+    test.pass(LOCK_MS / 2 - 1);
+    assert_eq!((test.engine.metrics().records_prefetched, test.engine.assignment().len()), (3, 1));
+    test.pass(1);
+    assert_eq!((test.engine.metrics().records_prefetched, test.engine.assignment().len()), (0, 0));
+    test.heartbeat_error = ErrorCode::NONE;
+    test.pass(2000);
+    assert_eq!((epochs(&test).last(), test.engine.assignment().len()), (Some(&0), 1));
+}
+
+#[test]
 fn a_lost_connection_ends_the_session_and_its_locks() {
     let (mut test, _) = with_records(at_most(1));
     test.disconnect(1);
