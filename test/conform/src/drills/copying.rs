@@ -32,8 +32,11 @@ fn copy(cluster: &mut Deployment) -> Outcome {
     // This record fits the topic only when compressed.
     cluster.admin("printf %02000000d 0 | vltava produce orders --compression zstd -X max.request.size=3000000")?;
     let (export, import) = (cluster.documented("> orders.jsonl")?, cluster.documented("--file")?);
-    // Mistakes: no --read-committed, no target, and a target with the default partition count and retention.
-    ensure(cluster.run(&export.replace("--read-committed", ""))?.contains("aborted"), "no warning of aborted records")?;
+    // Mistakes: --read-uncommitted, no target, and a target with the default partition count and retention.
+    ensure(
+        cluster.run(&export.replace("--json", "--read-uncommitted --json"))?.contains("aborted"),
+        "no warning of aborted records",
+    )?;
     cluster.refuse(&import, "orders-copy")?;
     cluster.admin("vltava topic create orders-copy")?;
     cluster.wait_healthy()?;

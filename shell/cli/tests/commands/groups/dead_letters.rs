@@ -248,7 +248,10 @@ fn an_open_transaction_holds_back_only_transactional_records() {
     assert!(listed.contains("plain") && listed.contains("undecided"), "{listed}");
     let output = world.run(REDRIVE);
     assert!(output.contains("an open transaction holds back payments-0@0"), "{output}");
-    assert_eq!(world.run("consume payments --from-beginning --exit-at-end").matches("plain").count(), 2);
+    assert_eq!(
+        world.run("consume payments --from-beginning --exit-at-end --read-uncommitted").matches("plain").count(),
+        2
+    );
 }
 
 #[test]

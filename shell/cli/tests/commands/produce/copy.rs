@@ -19,16 +19,16 @@ async fn an_export_warns_of_aborted_and_open_transactions() -> Result<(), Error>
     producer.begin_transaction()?;
     producer.deliver(ProducerRecord { topic: "t".into(), value: Some("undone".into()), ..Default::default() }).await?;
     world.run("produce t < later");
-    let committed = || world.run(&format!("{EXPORT} --read-committed"));
+    let committed = || world.run(EXPORT);
     assert!(committed().contains("t-0 has an open transaction"), "{}", committed());
 
     producer.abort_transaction().await?;
     while !committed().contains("later") {
         assert!(world.is_within_timeout(), "the transaction does not end");
     }
-    let (committed, all) = (committed(), world.run(EXPORT));
+    let (committed, all) = (committed(), world.run(&format!("{EXPORT} --read-uncommitted")));
     assert!(!committed.contains("undone") && !committed.contains("warning"), "{committed}");
-    assert!(all.contains("undone") && all.contains("Use --read-committed"), "{all}");
+    assert!(all.contains("undone") && all.contains("Remove --read-uncommitted"), "{all}");
     Ok(())
 }
 
