@@ -31,8 +31,8 @@ pub async fn work(consumer: Consumer, producer: &Producer, shutdown: impl Future
     };
     let options = ProcessOptions::new(100).on_failure(dead_letter).shutdown(shutdown);
     let result = consumer.process(options, handle).await;
-    consumer.close_within(Duration::from_secs(2)).await;
-    result
+    let closed = consumer.close_within(Duration::from_secs(2)).await;
+    result.and(closed.map_err(ProcessError::from))
 }
 
 async fn handle((topic, partition): TopicPartition, record: ConsumedRecord) -> Result<(), std::str::Utf8Error> {
