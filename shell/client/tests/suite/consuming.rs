@@ -528,6 +528,7 @@ fn a_typed_consumer_returns_every_record_around_a_bad_one() {
                 tokio::time::sleep(Duration::from_millis(5)).await;
             }
         }
+        let bytes_fetched = consumer.metrics().bytes_fetched;
         let typed = TypedConsumer::new(consumer, read_bytes, read_json::<i32>);
         let (mut numbers, mut errors) = (Vec::new(), 0);
         while !(numbers.contains(&(COUNT - 2)) && numbers.contains(&(COUNT - 1))) {
@@ -545,6 +546,7 @@ fn a_typed_consumer_returns_every_record_around_a_bad_one() {
         }
         numbers.sort_unstable();
         assert_eq!((numbers, errors), (Vec::from_iter((0..COUNT).filter(|number| *number != BAD)), 1));
+        assert_eq!(typed.consumer.metrics().bytes_fetched, bytes_fetched, "no record is fetched again");
         Ok(())
     });
 }

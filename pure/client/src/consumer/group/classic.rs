@@ -126,6 +126,9 @@ impl Group {
         let timeout_ms = wait_ms.max(context.cluster.options.request_timeout_ms);
         let call = context.cluster.call_for(context.now.at, Target::Coordinator(node), request, timeout_ms);
         (self.phase, self.sync_sent_at) = (Phase::Syncing(call), context.now.at);
+        if self.owned.is_empty() {
+            self.next_heartbeat = context.now.at.plus_ms(self.options.heartbeat_ms);
+        }
     }
 
     pub(super) fn drive_stable(&mut self, context: &mut Context, node: NodeId, fetcher: &mut Fetcher) {

@@ -19,6 +19,7 @@ use super::{
 };
 use crate::admin::{AdminRequest, FindCoordinator};
 use crate::cluster::{Call, Failure, Target};
+use expiry::Expired;
 use heartbeats::Heartbeats;
 use std::collections::{BTreeMap, BTreeSet};
 use types::{Instant, NodeId, Text};
@@ -105,6 +106,7 @@ pub struct Group {
     /// The heartbeat in flight beside a JoinGroup or SyncGroup, and when it was sent.
     keepalive: Option<(Call, Instant)>,
     session: Session,
+    expired: Option<Expired>,
     next_auto_commit: Instant,
     commits: BTreeMap<Call, Commit>,
     held: Vec<(Commit, Instant)>,
@@ -348,6 +350,9 @@ impl Group {
         let is_rejoining = matches!(self.phase, Phase::Joining(_) | Phase::Assigning(_) | Phase::Syncing(_));
         if self.closing && !(is_rejoining && !self.owned.is_empty() && self.options.auto_commit_ms.is_some()) {
             return self.leave(context, node, fetcher);
+        }
+        if !self.leave_expired(context, node) {
+            return;
         }
         match self.phase {
             Phase::Unjoined if self.is_manual => self.auto_commit_if_due(context, node, fetcher),

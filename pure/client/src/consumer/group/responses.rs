@@ -14,7 +14,7 @@ impl Group {
         if let Some(request) = self.retried_request(call) {
             self.note_result(context.now.at, request, result);
         }
-        self.on_session_response(context, call, result);
+        self.on_session_response(context, fetcher, call, result);
         if self.finding == Some(call) {
             self.finding = None;
             return self.found(context, fetcher, result);
@@ -212,6 +212,7 @@ pub(super) fn cause_of(result: &Outcome) -> Result<ErrorCode, Failure> {
         Response::ConsumerGroupHeartbeat(response) => response.error_code,
         Response::JoinGroup(response) => response.error_code,
         Response::SyncGroup(response) => response.error_code,
+        Response::LeaveGroup(response) => response.error_code,
         Response::FindCoordinator(response) => coordinator(response).err().map_or(ErrorCode::NONE, |it| it.code),
         Response::OffsetFetch(response) => offsets::read_committed_offsets(response, |_| Some(Text::default())).1,
         Response::OffsetCommit(response) => {

@@ -33,8 +33,23 @@ fn a_member_that_is_cut_off_loses_its_partitions_within_the_session_and_rejoins(
         assert!(fake.notices().iter().any(|notice| notice.contains("no heartbeat succeeded")));
         assert_eq!(fake.poll(), []);
         fake.hung.clear();
+        fake.seen.clear();
         assert_eq!(fake.consume(70_000), [0, 1, 2, 3, 4]);
+        let requests = fake.group_requests();
+        assert!(requests.starts_with("LeaveGroup") || requests.starts_with("ConsumerGroupHeartbeat -1"), "{requests}");
     }
+}
+
+#[test]
+fn an_assignment_that_takes_longer_than_a_session_is_kept() {
+    let mut fake = Fake::subscribed(with_session(6000, member(Assignor::Range)));
+    fake.ignored = Some(ApiKey::SyncGroup);
+    fake.consume(10_000);
+    let (link, id, version, request) = fake.unanswered.take().expect("it has joined");
+    let response = fake.respond(request);
+    fake.reply(link, id, version, &response);
+    assert_eq!(fake.consume(1000).len(), 5);
+    assert!(!has_lost(&mut fake));
 }
 
 #[test]
