@@ -12,6 +12,7 @@ mod notices;
 mod offsets;
 mod options;
 mod protocol;
+mod session;
 pub(crate) mod share;
 mod split;
 mod sticky;
@@ -184,12 +185,12 @@ impl Consumer {
         if let Some(group) = &mut self.group {
             group.unsubscribe(&mut context, &mut self.fetcher);
         }
-        self.fetcher.unassign_all();
+        self.fetcher.retain(|_| false);
         self.drive(now);
     }
 
-    /// Replaces the assignment with these partitions. Each starts at its given offset, or else at the group's committed
-    /// offset, or else according to `auto.offset.reset`.
+    /// Replaces the assignment with these partitions. Each starts at its given offset. Without one, it continues if it
+    /// was assigned manually before, or else starts at the group's committed offset or according to `auto.offset.reset`.
     pub fn assign(&mut self, now: Now, partitions: impl IntoIterator<Item = (TopicPartition, Option<Offset>)>) {
         if self.pattern.is_some() || self.group.as_ref().is_some_and(Group::is_subscribed) {
             self.unsubscribe(now);
@@ -198,13 +199,16 @@ impl Consumer {
         if let Some(group) = &mut self.group {
             group.commit_before(&mut context, &self.fetcher);
         }
-        self.fetcher.unassign_all();
-        let partitions: Vec<_> = partitions.into_iter().collect();
-        let topics: BTreeSet<&Text> = partitions.iter().map(|((topic, _), _)| topic).collect();
+        let partitions: BTreeMap<TopicPartition, Option<Offset>> = partitions.into_iter().collect();
+        self.fetcher.retain(|partition| partitions.get(partition) == Some(&None));
+        let topics: BTreeSet<&Text> = partitions.keys().map(|(topic, _)| topic).collect();
         self.cluster.retain_wanted(|topic| topics.contains(topic));
         let mut awaiting_offsets = BTreeSet::new();
         for (partition, from) in partitions {
             self.cluster.want(now.at, &partition.0);
+            if self.fetcher.assignment(&partition).is_some() {
+                continue;
+            }
             if from.is_none() && self.group.is_some() {
                 awaiting_offsets.insert(partition);
             } else {
@@ -247,9 +251,10 @@ impl Consumer {
     pub fn poll_up_to(&mut self, now: Now, records_max: usize) -> Vec<PartitionRecords> {
         let mut room = if self.is_split() { 0 } else { self.poll_records_max.min(records_max) };
         self.polled_at = now.at;
+        self.mark_processed();
         let mut polled = Vec::new();
         if let Some(group) = &mut self.group {
-            if group.begin_poll() {
+            if group.begin_poll() || group.has_expired(now.at) {
                 self.drive(now);
             }
             if self.group.as_ref().is_some_and(Group::is_revoking) {
@@ -267,6 +272,7 @@ impl Consumer {
         }
         if !polled.is_empty() {
             self.end_poll(now);
+            self.group.iter_mut().for_each(Group::on_records_returned);
         }
         if has_room {
             self.drive(now);
@@ -282,10 +288,21 @@ impl Consumer {
         if is_due || self.is_split() || self.group.as_ref().is_some_and(Group::is_revoking) {
             return (None, false);
         }
+        self.mark_processed();
         self.take_record(now)
     }
 
+    /// Marks the records returned so far as processed, as the next poll would. It has no effect on stored offsets.
+    pub fn mark_processed(&mut self) {
+        self.fetcher.mark_processed();
+    }
+
     fn take_record(&mut self, now: Now) -> (Option<(TopicPartition, ConsumedRecord)>, bool) {
+        // After a pause of the whole process, the application may run before the timer does.
+        if self.group.as_ref().is_some_and(|group| group.has_expired(now.at)) {
+            self.drive(now);
+            return (None, true);
+        }
         let (mut next, mut has_room) = (None, false);
         while next.is_none() {
             let (consumed, frees) = self.fetcher.poll(1, &mut self.events);
@@ -293,7 +310,10 @@ impl Consumer {
             let Some(PartitionRecords { spot: partition, mut records, .. }) = consumed else { break };
             next = records.pop().map(|record| (partition, record));
         }
-        self.metrics.records += u64::from(next.is_some());
+        if next.is_some() {
+            self.metrics.records += 1;
+            self.group.iter_mut().for_each(Group::on_records_returned);
+        }
         if has_room {
             self.drive(now);
         }
@@ -396,7 +416,11 @@ impl Consumer {
     pub fn commit<P: Into<OffsetAndMetadata>>(&mut self, now: Now, offsets: BTreeMap<TopicPartition, P>) -> u64 {
         let number = self.commits;
         self.commits += 1;
-        let offsets = offsets.into_iter().map(|(partition, offset)| (partition, offset.into())).collect();
+        let offsets: BTreeMap<TopicPartition, OffsetAndMetadata> =
+            offsets.into_iter().map(|(partition, offset)| (partition, offset.into())).collect();
+        for (partition, commit) in &offsets {
+            self.fetcher.on_commit(partition, commit);
+        }
         let mut context = Context { now, cluster: &mut self.cluster, events: &mut self.events };
         let commit = offsets::Commit { number: Some(number), offsets, retried_since: None, overtaken: BTreeSet::new() };
         match &mut self.group {
@@ -412,7 +436,7 @@ impl Consumer {
         self.group.as_ref().map_or_else(Vec::new, Group::open_commits)
     }
 
-    /// Leaves the group, after a last automatic commit.
+    /// Leaves the group, after a last automatic commit of the processed records.
     pub fn close(&mut self, now: Now) {
         if let Some(group) = &mut self.group {
             group.close();

@@ -89,7 +89,8 @@ async fn execute(tally: &mut Tally<'_>) -> Result<(), OperationError> {
     }
     let mut redrive = Redrive::new(tally);
     let result = redrive.run().await;
-    redrive.consumer.close().await;
+    // Each position is already committed, and a member that fails to leave expires.
+    let _ = redrive.consumer.close().await;
     result
 }
 
@@ -113,8 +114,9 @@ impl<'a, 'b> Redrive<'a, 'b> {
             ..GroupOptions::default()
         };
         let (group, reset, poll_records_max) = (Some(group), AutoOffsetReset::Earliest, POLL_RECORDS);
-        let consumer =
-            session.client().consumer(ConsumerOptions { group, reset, poll_records_max, ..Default::default() });
+        // It must read the same letters as a dry run.
+        let options = ConsumerOptions { group, read_committed: false, reset, poll_records_max, ..Default::default() };
+        let consumer = session.client().consumer(options);
         let (producer, originals) = (producer(session, Codec::None), Originals::new(session));
         Redrive { tally, consumer, producer, originals, committed: BTreeMap::new() }
     }

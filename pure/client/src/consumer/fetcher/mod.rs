@@ -8,11 +8,12 @@ mod oversized;
 mod recreation;
 mod requests;
 mod responses;
+mod seeking;
 
 use super::buffer::{Buffer, ConsumedRecord, Ends, Position};
 use super::fetch_session::{FetchSession, FetchTarget};
 use super::notices::{Notices, Streak};
-use super::{ConsumerEvent, ConsumerOptions, TopicPartition, partitions_of};
+use super::{ConsumerEvent, ConsumerOptions, OffsetAndMetadata, TopicPartition, partitions_of};
 use crate::admin::OffsetSpec;
 use crate::cluster::Call;
 use std::collections::{BTreeMap, VecDeque};
@@ -24,6 +25,8 @@ const BUFFERS_MAX: usize = 64;
 /// `auto.offset.reset`: where to start if there is no committed offset or the position is out of range.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum AutoOffsetReset {
+    /// The default: at the end of the log, but at its start if retention has deleted the record at the position.
+    Nearest,
     /// At the log start offset.
     Earliest,
     /// At the end of the log.
@@ -37,7 +40,7 @@ pub enum AutoOffsetReset {
 impl AutoOffsetReset {
     fn place(self, wall: Timestamp) -> OffsetSpec {
         match self {
-            AutoOffsetReset::Earliest => OffsetSpec::Earliest,
+            AutoOffsetReset::Earliest | AutoOffsetReset::Nearest => OffsetSpec::Earliest,
             AutoOffsetReset::Latest | AutoOffsetReset::None => OffsetSpec::Latest,
             AutoOffsetReset::ByDuration(ms) => OffsetSpec::Time(Timestamp(wall.0.saturating_sub_unsigned(ms))),
         }
@@ -80,6 +83,10 @@ struct PartitionState {
     assignment: u64,
     /// The first offset that was polled and may not be processed yet.
     stored: Option<Offset>,
+    /// The fetcher's `marks` when records were last polled. In `Mode::Polled`, a later mark makes `stored` obsolete.
+    polled_after: u64,
+    /// The metadata of a commit of this offset. It may describe later records, so moving the position discards it.
+    metadata: Option<(Offset, Text)>,
     state: State,
     /// The next offset to return from a poll. Meaningless until it has been looked up.
     position: Position,
@@ -90,6 +97,8 @@ struct PartitionState {
     /// The leader epoch in which the pending lookup was sent. Its result says nothing about a later leader's log.
     looked_up: LeaderEpoch,
     queue: VecDeque<Buffer>,
+    /// The buffers that the last poll has finished, for a seek back into its records.
+    spent: Vec<Buffer>,
     is_paused: bool,
     /// The preferred read replica, and when it expires (KIP-392).
     preferred: Option<(NodeId, Instant)>,
@@ -118,7 +127,19 @@ impl PartitionState {
     /// Gives up a position that is not in the log.
     fn reset(&mut self, reset: AutoOffsetReset) {
         self.reset_from = Some(self.position.offset);
+        self.forget_records();
         self.state = State::Unknown(reset);
+    }
+
+    /// The log has changed, so the same offsets may now hold other records.
+    fn forget_records(&mut self) {
+        self.metadata = None;
+        self.spent.clear();
+    }
+
+    /// The first offset that was polled and may not be processed yet.
+    fn unprocessed(&self, mode: Mode, marks: u64) -> Option<Offset> {
+        self.stored.filter(|_| mode != Mode::Polled || self.polled_after == marks)
     }
 
     /// The fetch position, which follows the buffered records.
@@ -186,6 +207,8 @@ pub struct Fetcher {
     pub mode: Mode,
     pub notices: Notices,
     assignments: u64,
+    /// Counts the calls of `mark_processed`.
+    marks: u64,
     options: ConsumerOptions,
     states: BTreeMap<TopicPartition, PartitionState>,
     sessions: BTreeMap<NodeId, FetchSession>,
@@ -195,6 +218,8 @@ pub struct Fetcher {
     lookups: BTreeMap<Call, Vec<TopicPartition>>,
     /// The partitions with buffered records, in polling order.
     turn: VecDeque<TopicPartition>,
+    /// The partitions with spent buffers.
+    with_spent: Vec<TopicPartition>,
     /// The number of fetch responses, and the bytes of records in them.
     pub response_count: u64,
     pub response_bytes: u64,
@@ -216,6 +241,7 @@ impl Fetcher {
 
     pub fn set_mode(&mut self, mode: Mode) {
         if mode == Mode::Split && self.mode != mode {
+            self.drop_spent();
             self.states.values_mut().flat_map(|partition_state| &mut partition_state.queue).for_each(Buffer::detach);
         }
         if std::mem::replace(&mut self.mode, mode) == Mode::Polled {
@@ -224,7 +250,8 @@ impl Fetcher {
     }
 
     pub fn assign(&mut self, partition: TopicPartition, from: Option<Position>) {
-        let state = from.map_or(State::Unknown(self.options.reset), |_| State::At);
+        let reset = Some(self.options.reset).filter(|reset| *reset != AutoOffsetReset::Nearest);
+        let state = from.map_or(State::Unknown(reset.unwrap_or(AutoOffsetReset::Latest)), |_| State::At);
         self.assignments += 1;
         let new = PartitionState::new(state, from.unwrap_or(NO_POSITION));
         self.states.insert(partition, PartitionState { assignment: self.assignments, ..new });
@@ -234,20 +261,8 @@ impl Fetcher {
         self.states.remove(partition);
     }
 
-    pub fn unassign_all(&mut self) {
-        self.states.clear();
-    }
-
-    /// Moves the position. Returns false if the partition is not assigned.
-    pub fn seek(&mut self, partition: &TopicPartition, to: Result<Position, AutoOffsetReset>) -> bool {
-        let Some(partition_state) = self.states.get_mut(partition) else { return false };
-        let state = to.map_or_else(State::Unknown, |_| State::At);
-        let PartitionState { is_paused, assignment, stored, position, .. } = *partition_state;
-        // Only unprocessed records keep the commit behind the new position.
-        let stored = stored.filter(|stored| *stored < position.offset);
-        *partition_state =
-            PartitionState { is_paused, assignment, stored, ..PartitionState::new(state, to.unwrap_or(NO_POSITION)) };
-        true
+    pub fn retain(&mut self, is_kept: impl Fn(&TopicPartition) -> bool) {
+        self.states.retain(|partition, _| is_kept(partition));
     }
 
     /// Pauses or resumes a partition. Returns false if it is not assigned.
@@ -280,15 +295,41 @@ impl Fetcher {
         self.states.keys().filter_map(|partition| Some((partition.clone(), self.position(partition)?))).collect()
     }
 
+    /// In `Mode::Polled`, marks the records returned so far as processed.
+    pub fn mark_processed(&mut self) {
+        self.marks += 1;
+        self.drop_spent();
+    }
+
     /// The offsets below which all records are processed.
     pub fn processed(&self) -> BTreeMap<TopicPartition, Offset> {
-        let stored = |partition: &TopicPartition| self.states[partition].stored.filter(|_| self.mode != Mode::Polled);
+        let stored = |partition: &TopicPartition| self.states[partition].unprocessed(self.mode, self.marks);
         let offset = |(partition, position): (TopicPartition, Position)| {
             let offset = stored(&partition).map_or(position.offset, |stored| stored.min(position.offset));
             (partition, offset)
         };
         // A partition that is stuck without an offset has nothing to commit.
         self.positions().into_iter().map(offset).filter(|(_, offset)| *offset >= Offset::ZERO).collect()
+    }
+
+    /// As `processed`, with the metadata that belongs to these offsets.
+    pub fn processed_with_metadata(&self) -> BTreeMap<TopicPartition, OffsetAndMetadata> {
+        let commit = |(partition, offset): (TopicPartition, Offset)| {
+            let known = self.metadata(&partition).filter(|(at, _)| *at == offset);
+            let metadata = known.map(|(_, metadata)| metadata).unwrap_or_default();
+            (partition, OffsetAndMetadata { metadata, ..offset.into() })
+        };
+        self.processed().into_iter().map(commit).collect()
+    }
+
+    pub fn metadata(&self, partition: &TopicPartition) -> Option<(Offset, Text)> {
+        self.states.get(partition)?.metadata.clone()
+    }
+
+    pub fn store_metadata(&mut self, partition: &TopicPartition, offset: Offset, metadata: Text) {
+        if let Some(state) = self.states.get_mut(partition) {
+            state.metadata = (!metadata.is_empty()).then_some((offset, metadata));
+        }
     }
 
     /// Returns false if the partition is not assigned.
@@ -299,6 +340,14 @@ impl Fetcher {
             state.stored = Some(offset);
         }
         true
+    }
+
+    /// The application commits an offset itself, so an automatic commit must not fall behind that.
+    pub fn on_commit(&mut self, partition: &TopicPartition, commit: &OffsetAndMetadata) {
+        if let Some(position) = self.position(partition) {
+            self.store(partition, commit.offset.min(position.offset));
+        }
+        self.store_metadata(partition, commit.offset, commit.metadata.clone());
     }
 
     pub fn assignment(&self, partition: &TopicPartition) -> Option<u64> {
@@ -338,7 +387,9 @@ impl Fetcher {
             let was_full = partition_state.is_full(least_bytes);
             let before = partition_state.position;
             // A seek, a reset or a truncation may have moved the position back.
-            partition_state.stored = Some(partition_state.stored.map_or(before.offset, |it| it.min(before.offset)));
+            let unprocessed = partition_state.unprocessed(self.mode, self.marks);
+            partition_state.stored = Some(unprocessed.map_or(before.offset, |it| it.min(before.offset)));
+            partition_state.polled_after = self.marks;
             let mut records = Vec::new();
             let buffer = partition_state.queue.front_mut().expect("it has one");
             let read = buffer.read(&mut partition_state.position, room, &mut records);
@@ -352,7 +403,10 @@ impl Fetcher {
                     let is_busy = |(node, _)| self.fetches.values().any(|fetch| fetch.node == node);
                     has_room |= !partition_state.sized.is_some_and(is_busy);
                     self.turn.pop_front();
-                    partition_state.queue.pop_front();
+                    if let Some(spent) = partition_state.queue.pop_front().filter(Buffer::can_restart) {
+                        partition_state.spent.push(spent);
+                        self.with_spent.push(partition.clone());
+                    }
                     if !partition_state.queue.is_empty() {
                         self.turn.push_back(partition.clone());
                     }

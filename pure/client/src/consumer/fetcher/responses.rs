@@ -107,6 +107,11 @@ impl Fetcher {
                 }
                 if !partition.error_code.is_ok() {
                     self.on_error(context, &topic_partition, partition.error_code);
+                } else if reset == AutoOffsetReset::Nearest
+                    && partition_state.reset_from.is_none_or(|from| from.0 > partition.offset)
+                {
+                    // The position was not below the log start offset.
+                    partition_state.state = State::Unknown(AutoOffsetReset::Latest);
                 } else if partition.offset >= 0 {
                     let epoch = LeaderEpoch(partition.leader_epoch);
                     let to = Offset(partition.offset);
@@ -170,6 +175,7 @@ impl Fetcher {
                 let (from, to) = (partition_state.position.offset, end.offset);
                 self.notices.push(ConsumerNotice::Truncated { partition: partition.clone(), from, to });
                 partition_state.position = end;
+                partition_state.forget_records();
                 partition_state.mark_validated();
             }
             (reset, None) => partition_state.reset(reset),
@@ -301,7 +307,8 @@ impl Fetcher {
         let aborted = data.aborted_transactions.iter().flatten();
         let aborted = aborted.map(|aborted| (Offset(aborted.first_offset), ProducerId(aborted.producer_id)));
         let aborted = read_committed.then(|| aborted.collect());
-        if let Some(mut buffer) = Buffer::new(records.clone(), aborted, self.options.check_crcs, ends) {
+        let start = partition_state.next().offset;
+        if let Some(mut buffer) = Buffer::new(records.clone(), start, aborted, self.options.check_crcs, ends) {
             if self.mode == Mode::Split {
                 partition_state.batch_bytes = buffer.largest_batch_bytes();
                 partition_state.turn.began = now;
