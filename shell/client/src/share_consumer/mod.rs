@@ -1,6 +1,7 @@
 //! The async share consumer: subscription, polling and closing. The engine runs the protocol.
 
 mod acknowledgements;
+mod process;
 mod state;
 
 pub use acknowledgements::{AcknowledgementResult, CommitResults};
@@ -28,6 +29,8 @@ use tokio::sync::{Mutex, Notify, oneshot};
 ///
 /// By default, the next [`poll`](Self::poll) or [`commit_sync`](Self::commit_sync) accepts the records of the previous
 /// poll. With `share.acknowledgement.mode=explicit`, call [`acknowledge`](Self::acknowledge) for each record instead.
+///
+/// [`process`](Self::process) runs a handler for many records at once, and acknowledges them itself.
 ///
 /// There are no pattern subscriptions, manual assignments or seeks. Consumer options that cannot apply are errors, such
 /// as `auto.offset.reset`, `isolation.level`, `enable.auto.commit` and `group.instance.id`. A consumer that does not

@@ -8,6 +8,7 @@ use client::admin::ApiError;
 use client::{Acknowledged, Now, ShareConsumerOptions, ShareEvent, ShareRecord, Text};
 use std::collections::{BTreeSet, HashMap, VecDeque};
 use std::sync::Arc;
+use std::time::Duration;
 use tokio::sync::{Notify, oneshot};
 
 /// How many distinct errors wait for a poll. Further ones are dropped, and recur if their cause persists.
@@ -30,9 +31,10 @@ pub(super) struct ShareState {
     pub(super) closing: Option<oneshot::Sender<()>>,
     /// Describes the last subscribed topic that did not exist.
     pub(super) missing: Option<String>,
-    group: Text,
+    pub(super) group: Text,
+    pub(super) poll_interval: Duration,
     wakeup: Arc<Notify>,
-    errors: VecDeque<Error>,
+    pub(super) errors: VecDeque<Error>,
     /// The last connection failure.
     problem: Option<String>,
 }
@@ -41,6 +43,7 @@ impl ShareState {
     pub(super) fn new(options: ShareConsumerOptions, wakeup: Arc<Notify>) -> ShareState {
         ShareState {
             group: options.group_id.clone(),
+            poll_interval: Duration::from_millis(options.poll_interval_max_ms),
             engine: client::ShareConsumer::new(options),
             callback: None,
             commits: HashMap::new(),

@@ -231,3 +231,63 @@ fn a_group_of_another_type_cannot_be_joined() {
         consumer.close().await
     });
 }
+
+#[test]
+fn processing_keeps_fetching_past_a_slow_record_and_a_waiting_retry_and_releases_them_on_shutdown() {
+    for options in [&[][..], &[EXPLICIT, RECORD_LIMIT]] {
+        with_queue(&["slow", "failing", "a"], async |bootstrap, client| {
+            let (consumer, done) = (member(bootstrap, options)?, Mutex::new(0));
+            let handler = async |_, record: ConsumedRecord| match record.value.as_deref() {
+                Some(b"slow") => std::future::pending().await,
+                Some(b"failing") => Err("unavailable"),
+                _ => {
+                    *done.lock().expect("no panic") += 1;
+                    Ok(())
+                }
+            };
+            let more_records = async {
+                until(|| *done.lock().expect("no panic") == 1).await;
+                produce(&client, vec![record(0, "b"); 20]).await.expect("they are stored");
+                until(|| *done.lock().expect("no panic") == 21).await;
+            };
+            let hour = Duration::from_secs(3600);
+            let options = ProcessOptions::new(2).backoff(hour, hour).drain_timeout(Duration::ZERO);
+            consumer.process(options.shutdown(more_records), handler).await.expect("it shuts down");
+            assert_eq!(summary(&consumer.poll(TIMEOUT_MAX).await?), "slow:2 failing:2");
+            consumer.close().await
+        });
+    }
+}
+
+#[test]
+fn processing_rejects_a_skipped_record_and_releases_the_one_that_stops_it() {
+    with_queue(&["good", "skipped", "stopping"], async |bootstrap, _| {
+        let consumer = member(bootstrap, &[])?;
+        let handler = async |_, record: ConsumedRecord| if record.offset == Offset(0) { Ok(()) } else { Err("bad") };
+        let policy = async |failed: FailedRecord| match failed.record.offset {
+            Offset(1) => FailureAction::Skip,
+            _ => FailureAction::Stop,
+        };
+        let result = in_time(consumer.process(ProcessOptions::new(1).retries(1).on_failure(policy), handler)).await;
+        assert!(matches!(result, Err(ProcessError::Handler(failed)) if failed.attempts == 2));
+        assert_eq!(summary(&consumer.poll(TIMEOUT_MAX).await?), "stopping:2");
+        consumer.close().await
+    });
+}
+
+#[test]
+fn processing_renews_the_lock_of_a_long_job() {
+    with_queue(&["long"], async |bootstrap, client| {
+        configure_group(&client, &[("share.record.lock.duration.ms", "15000")]).await?;
+        let consumer = member(bootstrap, &[])?;
+        let handler = async |_, _| {
+            until(|| consumer.metrics().acknowledgements == 2).await;
+            Ok::<(), Error>(())
+        };
+        let is_accepted = until(|| consumer.metrics().acknowledgements == 3);
+        consumer.process(ProcessOptions::new(1).shutdown(is_accepted), handler).await.expect("it shuts down");
+        let ShareConsumerMetrics { records, acknowledgements_failed, .. } = consumer.metrics();
+        assert_eq!((records, acknowledgements_failed), (1, 0));
+        consumer.close().await
+    });
+}

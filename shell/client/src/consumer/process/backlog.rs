@@ -4,12 +4,14 @@
 //! to 3, offsets 0, 2 and 3 run at once. If 2 and 3 finish first, the committed offset stays 0; it becomes 1 after the
 //! first `a`, and 4 after the second.
 //!
-//! A drain therefore finishes every record below the highest that has started, and starts none above. Then the commit
-//! covers exactly the handled records, and the partition's next owner repeats none.
+//! A drain finishes every record below the highest that has started, as far as time allows, and starts none above. Then
+//! the offset alone covers the handled records, for a next owner that does not read the commit's metadata.
 
+use super::finished::Finished;
 use bytes::Bytes;
 use client::{ConsumedRecord, Offset};
-use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
+use std::collections::btree_map::Entry;
+use std::collections::{BTreeMap, HashMap, VecDeque};
 
 /// The memory that tracking an unfinished record takes.
 const TRACKING_BYTES: usize = 160;
@@ -19,12 +21,20 @@ const TRACKING_BYTES: usize = 160;
 pub(super) struct Backlog {
     last_number: u64,
     highest_started: u64,
-    unfinished: BTreeSet<(Offset, u64)>,
+    /// How many records have each offset.
+    unfinished: BTreeMap<Offset, usize>,
     ready: BTreeMap<u64, ConsumedRecord>,
-    running: HashMap<u64, ConsumedRecord>,
+    running_batches: usize,
     /// Has each key with a record that is ready, running or has failed.
-    behind: HashMap<Bytes, VecDeque<(u64, ConsumedRecord)>>,
+    keys: HashMap<Bytes, Key>,
     pub(super) bytes: usize,
+}
+
+#[derive(Default)]
+struct Key {
+    /// The records in the same batch as the key's first.
+    followers: usize,
+    behind: VecDeque<(u64, ConsumedRecord)>,
 }
 
 impl Backlog {
@@ -33,18 +43,24 @@ impl Backlog {
         let record = record.detached();
         self.last_number += 1;
         self.bytes += size_bytes(&record);
-        self.unfinished.insert((record.offset, self.last_number));
+        *self.unfinished.entry(record.offset).or_default() += 1;
         if let Some(key) = &record.key {
-            if let Some(behind) = self.behind.get_mut(key) {
-                return behind.push_back((self.last_number, record));
+            if let Some(key) = self.keys.get_mut(key) {
+                return key.behind.push_back((self.last_number, record));
             }
-            self.behind.insert(key.clone(), VecDeque::new());
+            self.keys.insert(key.clone(), Key::default());
         }
         self.ready.insert(self.last_number, record);
     }
 
-    pub(super) fn has_ready(&self) -> bool {
-        !self.ready.is_empty()
+    /// Whether a commit's metadata could still name all unfinished records, whichever finish first.
+    pub(super) fn fits_metadata(&self, position: impl FnOnce() -> Option<Offset>) -> bool {
+        let span = || Some(position()?.minus(self.first_unfinished()?));
+        Finished::fits(self.unfinished.len() + 1, || span().unwrap_or(0))
+    }
+
+    pub(super) fn ready_count(&self) -> usize {
+        self.ready.len()
     }
 
     /// Whether a ready record precedes one that has started.
@@ -53,43 +69,70 @@ impl Backlog {
     }
 
     pub(super) fn is_running(&self) -> bool {
-        !self.running.is_empty()
+        self.running_batches > 0
     }
 
-    /// Starts the oldest ready record.
-    pub(super) fn start(&mut self) -> Option<(u64, ConsumedRecord)> {
-        let (number, record) = self.ready.pop_first()?;
-        self.highest_started = self.highest_started.max(number);
-        self.running.insert(number, record.clone());
-        Some((number, record))
-    }
-
-    pub(super) fn finish(&mut self, number: u64) {
-        let Some(record) = self.running.remove(&number) else { return };
-        self.bytes -= size_bytes(&record);
-        self.unfinished.remove(&(record.offset, number));
-        let Some(key) = record.key else { return };
-        let Some(behind) = self.behind.get_mut(&key) else { return };
-        match behind.pop_front() {
-            Some((number, next)) => {
-                behind.shrink_to(if behind.len() * 4 < behind.capacity() { behind.len() * 2 } else { usize::MAX });
-                self.ready.insert(number, next);
+    /// Starts the oldest ready records, and those behind them, in the order of their arrival. Returns the number of the
+    /// first.
+    pub(super) fn start(&mut self, records_max: usize, is_draining: bool) -> Option<(u64, Vec<ConsumedRecord>)> {
+        let number_max = if is_draining { self.highest_started } else { u64::MAX };
+        let mut batch = Vec::with_capacity(records_max.min(self.unfinished.len()));
+        while batch.len() < records_max
+            && let Some(first) = self.ready.first_entry().filter(|first| *first.key() <= number_max)
+        {
+            let (number, record) = first.remove_entry();
+            let key = record.key.as_ref().filter(|_| records_max > 1).and_then(|key| self.keys.get_mut(key));
+            batch.push((number, record));
+            let Some(key) = key else { continue };
+            while let Some(next) = key.behind.pop_front_if(|next| batch.len() < records_max && next.0 <= number_max) {
+                key.followers += 1;
+                batch.push(next);
             }
-            None => drop(self.behind.remove(&key)),
+        }
+        batch.sort_unstable_by_key(|(number, _)| *number);
+        let (first, last) = (batch.first()?.0, batch.last()?.0);
+        self.highest_started = self.highest_started.max(last);
+        self.running_batches += 1;
+        Some((first, batch.into_iter().map(|(_, record)| record).collect()))
+    }
+
+    /// Ends a batch. Its records that are not in `finished` stay unfinished, and block their keys.
+    pub(super) fn end(&mut self, finished: &[ConsumedRecord]) {
+        self.running_batches -= 1;
+        for record in finished {
+            self.bytes -= size_bytes(record);
+            if let Entry::Occupied(mut count) = self.unfinished.entry(record.offset) {
+                *count.get_mut() -= 1;
+                if *count.get() == 0 {
+                    count.remove();
+                }
+            }
+            record.key.iter().for_each(|key| self.release(key));
         }
     }
 
-    /// The record stays unfinished, and blocks its key.
-    pub(super) fn fail(&mut self, number: u64) {
-        self.running.remove(&number);
+    fn release(&mut self, name: &Bytes) {
+        let Some(Key { followers, behind }) = self.keys.get_mut(name) else { return };
+        if *followers > 0 {
+            *followers -= 1;
+        } else if let Some((number, next)) = behind.pop_front() {
+            behind.shrink_to(if behind.len() * 4 < behind.capacity() { behind.len() * 2 } else { usize::MAX });
+            self.ready.insert(number, next);
+        } else {
+            self.keys.remove(name);
+        }
     }
 
     pub(super) fn first_unfinished(&self) -> Option<Offset> {
-        self.unfinished.first().map(|(offset, _)| *offset)
+        self.unfinished().next()
+    }
+
+    pub(super) fn unfinished(&self) -> impl Iterator<Item = Offset> {
+        self.unfinished.keys().copied()
     }
 }
 
-fn size_bytes(record: &ConsumedRecord) -> usize {
+pub(crate) fn size_bytes(record: &ConsumedRecord) -> usize {
     record.size_bytes() + TRACKING_BYTES
 }
 
@@ -113,9 +156,9 @@ mod tests {
 
     #[test]
     fn keys_stay_in_order_and_a_drain_leaves_no_gap() {
-        for seed in 0..300 {
+        for (seed, records_max) in (0..600).zip([1, 1, 3, 50].into_iter().cycle()) {
             let (mut rng, mut backlog) = (Rng::new(seed), Backlog::default());
-            let (mut unfinished, mut running, mut finished) = (Vec::new(), Vec::new(), Vec::new());
+            let (mut unfinished, mut running, mut finished) = (Vec::<ConsumedRecord>::new(), Vec::new(), Vec::new());
             for step in 0.. {
                 let is_draining = step >= 200;
                 match rng.below(3) {
@@ -125,19 +168,20 @@ mod tests {
                         backlog.push(&new);
                         unfinished.push(new);
                     }
-                    1 if (!is_draining || backlog.has_gap())
-                        && let Some((number, started)) = backlog.start() =>
-                    {
-                        let first = unfinished.iter().find(|it| it.key == started.key);
-                        assert!(started.key.is_none() || first == Some(&started), "seed {seed}");
-                        running.push((number, started.offset));
+                    1 if let Some((_, batch)) = backlog.start(records_max, is_draining) => {
+                        assert!(batch.len() <= records_max && batch.is_sorted_by_key(|it| it.offset), "seed {seed}");
+                        for started in batch.iter().filter(|it| it.key.is_some()) {
+                            let mut earlier = unfinished.iter().filter(|it| it.offset < started.offset);
+                            assert!(earlier.all(|it| it.key != started.key || batch.contains(it)), "seed {seed}");
+                        }
+                        running.push(batch);
                     }
                     2 if !running.is_empty() => {
                         let at = usize::try_from(rng.below(running.len() as u64)).expect("it is an index");
-                        let (number, offset) = running.swap_remove(at);
-                        backlog.finish(number);
-                        unfinished.retain(|it| it.offset != offset);
-                        finished.push(offset);
+                        let batch = running.swap_remove(at);
+                        backlog.end(&batch);
+                        unfinished.retain(|it| !batch.contains(it));
+                        finished.extend(batch.iter().map(|it| it.offset));
                     }
                     _ => {}
                 }

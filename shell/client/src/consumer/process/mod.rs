@@ -1,36 +1,41 @@
 //! Concurrent processing: connects the handlers, the scheduler, rebalances and commits.
 
-mod attempts;
-mod backlog;
+pub(crate) mod attempts;
+pub(crate) mod backlog;
+pub mod finished;
+mod history;
 mod options;
 mod scheduler;
 mod tasks;
+pub(crate) mod workers;
 
 pub use options::{FailedRecord, FailureAction, ProcessError, ProcessOptions};
+pub(crate) use tasks::Task;
 
 use super::Consumer;
 use super::state::{ConsumerState, PollStep};
 use crate::admin::RETRY_WAIT;
 use crate::error::Error;
 use attempts::{Attempts, Handler};
-use client::{ConsumedRecord, ConsumerEvent, Instant, Now, TopicPartition};
+use client::{ConsumedRecord, ConsumerEvent, ErrorCode, Instant, Now, Text, TopicPartition};
 use scheduler::Scheduler;
 use std::pin::{Pin, pin};
 use std::task::{Context, Poll};
 use std::time::Duration;
-use tasks::{Task, Tasks};
 use tokio::sync::futures::Notified;
+use workers::{Phase, Workers};
 
 /// The interval of commits with `enable.auto.commit=false`.
 const COMMIT_INTERVAL_MS: u64 = 5000;
 /// How long a commit is retried. With the default drain timeout, a shutdown then fits Kubernetes' grace period.
-const COMMIT_TIMEOUT: Duration = Duration::from_secs(8);
-/// How long handlers that block may keep the processor from polling, beyond the one that is running.
-const TIME_SLICE: Duration = Duration::from_millis(10);
+pub(crate) const COMMIT_TIMEOUT: Duration = Duration::from_secs(8);
+/// No handler is polled longer than this after a check that its partition is still owned. When a suspended program
+/// resumes, its handlers could otherwise run before the I/O thread notices that the session has expired.
+const OWNERSHIP_CHECK_INTERVAL: Duration = Duration::from_millis(20);
 
 impl Consumer {
     /// Calls `handler` for each record, concurrently, until the [shutdown signal](ProcessOptions::shutdown). It replaces
-    /// [`poll`](Consumer::poll), which returns no records from then on.
+    /// [`poll`](Consumer::poll), which fails meanwhile, and afterwards resumes at the first unfinished record.
     ///
     /// - A partition's records with the same key are handled one at a time and in order. Others, including those without
     ///   a key, do not wait for each other.
@@ -38,8 +43,10 @@ impl Consumer {
     /// - An error, a panic, or taking longer than `max.poll.interval.ms` fails an attempt. After its retries, the record
     ///   goes to the [failure policy](ProcessOptions::on_failure).
     /// - A revocation or shutdown first finishes and commits the records up to the last one that has started, as far as
-    ///   time allows. Losing a partition, or dropping this future, cancels its handlers, and records repeat from the
-    ///   first unfinished one.
+    ///   time allows. The commit's metadata names the finished records beyond its offset, and the next `process` skips
+    ///   them. That needs Kafka 2.8, and an `offset.metadata.max.bytes` of at least its default.
+    /// - Losing a partition, or dropping this future, cancels its handlers at once, and records repeat from the first
+    ///   unfinished one.
     ///
     /// Handlers run inside this future, so they can borrow. Spawn those that compute or block, and await the result.
     ///
@@ -54,37 +61,59 @@ impl Consumer {
         F: Future<Output = Result<(), E>> + Send,
         E: Into<Box<dyn std::error::Error + Send + Sync>>,
     {
-        let handler: Handler<'_> = Box::new(move |partition, record| {
-            let call = handler(partition, record);
-            Box::pin(async move { call.await.map_err(Into::into) })
-        });
-        self.process_boxed(options, handler).await
+        self.process_boxed(options, 1, attempts::each(handler)).await
     }
 
-    async fn process_boxed<'a>(
-        &'a self,
+    /// Like [`process`](Consumer::process), with up to `records_max` records of one partition in each call, for example for
+    /// one bulk insert. It does not wait for a batch to fill.
+    ///
+    /// A batch is in offset order, and batches that run at the same time share no key of their partition. A failed batch is
+    /// retried as a whole, and then its records are handled one by one, so only those that fail alone go to the failure
+    /// policy. The span of a batch is that of its first record.
+    ///
+    /// # Errors
+    /// As for `process`.
+    pub async fn process_batches<F, E>(
+        &self,
         options: ProcessOptions<'_>,
-        handler: Handler<'a>,
+        records_max: usize,
+        handler: impl Fn(TopicPartition, Vec<ConsumedRecord>) -> F + Send + Sync,
+    ) -> Result<(), ProcessError>
+    where
+        F: Future<Output = Result<(), E>> + Send,
+        E: Into<Box<dyn std::error::Error + Send + Sync>>,
+    {
+        if records_max == 0 {
+            return Err(Error::BadOption("the batch size of `process_batches` must be at least 1".to_owned()).into());
+        }
+        let handler = attempts::boxed(move |partition, batch: &[ConsumedRecord]| handler(partition, batch.to_vec()));
+        self.process_boxed(options, records_max, handler).await
+    }
+
+    async fn process_boxed(
+        &self,
+        options: ProcessOptions<'_>,
+        batch_max: usize,
+        handler: Handler<'_>,
     ) -> Result<(), ProcessError> {
         let ProcessOptions { limits, retries, shutdown } = options;
-        if limits.concurrency == 0 {
-            return Err(Error::BadOption("the concurrency of `process` must be at least 1".to_owned()).into());
-        }
         self.check_role()?;
-        let (poll_interval_ms, has_auto_commit) = self.act(ConsumerState::begin_processing)??;
-        let attempts = Attempts { consumer: self, handler, retries, timeout: Duration::from_millis(poll_interval_ms) };
+        let poll_interval_ms = self.shared.with(|state, _| state.poll_interval_ms)?;
+        let timeout = Duration::from_millis(poll_interval_ms);
+        let attempts =
+            Attempts::new(handler, retries, limits.concurrency, timeout, self.group.clone(), self.shared.thread())?;
+        let has_auto_commit = self.act(ConsumerState::begin_processing)??;
         let drain_ms = u64::try_from(limits.drain_timeout.as_millis()).unwrap_or(u64::MAX).min(poll_interval_ms / 2);
         let mut processor = Processor {
             consumer: self,
-            handle: &|partition, record| Box::pin(attempts.run(partition, record)),
-            concurrency: limits.concurrency,
-            scheduler: Scheduler::new(limits.buffer_bytes, drain_ms),
-            tasks: Tasks::new(),
+            scheduler: Scheduler::new(limits, batch_max, drain_ms, self.group.is_some()),
+            workers: Workers::new(&attempts),
             phase: Phase::Running(shutdown),
             commit: None,
             commit_at: (!has_auto_commit).then_some(Instant(0)),
             has_uncommitted_drain: false,
             needs_update: true,
+            updated_at: std::time::Instant::now(),
         };
         let mut wakeup = pin!(self.wakeup.notified());
         std::future::poll_fn(|context| processor.poll(context, wakeup.as_mut())).await
@@ -93,10 +122,11 @@ impl Consumer {
     /// Commits the finished work. A cooperative rebalance can fail a commit for partitions that this member keeps.
     async fn commit_finished(&self, last_opened: u64) -> Result<(), Error> {
         let commit = async {
+            let mut has_metadata = true;
             loop {
-                let offsets = self.shared.with(|state, _| {
+                let mut offsets = self.shared.with(|state, _| {
                     // The listener may still move the position of a later assignment.
-                    let mut offsets = state.engine.processed();
+                    let mut offsets = state.engine.processed_with_metadata();
                     offsets.retain(|partition, _| {
                         state.engine.assignment_of(partition).is_none_or(|it| it <= last_opened)
                     });
@@ -105,7 +135,17 @@ impl Consumer {
                 if offsets.is_empty() || self.group.is_none() {
                     return Ok(());
                 }
+                if !has_metadata {
+                    offsets.values_mut().for_each(|commit| commit.metadata = Text::default());
+                }
                 match self.commit(offsets).await {
+                    Err(error) if has_metadata && error.code() == Some(ErrorCode::OFFSET_METADATA_TOO_LARGE) => {
+                        tracing::warn!(
+                            "finished records beyond the committed offsets will repeat: set the broker's \
+                             offset.metadata.max.bytes to at least 4096"
+                        );
+                        has_metadata = false;
+                    }
                     Err(error) if error.is_rebalance() => self.shared.sleep(RETRY_WAIT).await,
                     result => return result,
                 }
@@ -119,14 +159,14 @@ impl Consumer {
 }
 
 impl ConsumerState {
-    /// Returns `max.poll.interval.ms`, and whether the engine commits periodically.
-    fn begin_processing(&mut self, now: Now) -> Result<(u64, bool), Error> {
+    /// Returns whether the engine commits periodically.
+    fn begin_processing(&mut self, now: Now) -> Result<bool, Error> {
         self.check_not_processing()?;
         self.is_processing = true;
         self.reset_streams();
         self.engine.split();
         self.take_back(now, |_| true);
-        Ok((self.poll_interval_ms, self.auto_commit_ms.is_some()))
+        Ok(self.auto_commit_ms.is_some())
     }
 
     pub(super) fn check_not_processing(&self) -> Result<(), Error> {
@@ -135,14 +175,10 @@ impl ConsumerState {
     }
 }
 
-type Outcome = Result<(), Box<FailedRecord>>;
-
-struct Processor<'a, 'h> {
+struct Processor<'a> {
     consumer: &'a Consumer,
-    handle: &'h (dyn Fn(TopicPartition, ConsumedRecord) -> Task<'a, Outcome> + Sync),
-    concurrency: usize,
     scheduler: Scheduler,
-    tasks: Tasks<'a, Outcome>,
+    workers: Workers<'a>,
     phase: Phase<'a>,
     commit: Option<Task<'a, Result<(), Error>>>,
     /// The next periodic commit, unless the engine makes those.
@@ -150,16 +186,10 @@ struct Processor<'a, 'h> {
     /// A partition has drained since the last commit began.
     has_uncommitted_drain: bool,
     needs_update: bool,
+    updated_at: std::time::Instant,
 }
 
-enum Phase<'a> {
-    /// Until this shutdown signal.
-    Running(Task<'a, ()>),
-    /// Draining, in order to return this.
-    Stopping(Result<(), ProcessError>),
-}
-
-impl<'a> Processor<'a, '_> {
+impl<'a> Processor<'a> {
     fn poll<'w>(
         &mut self,
         context: &mut Context<'_>,
@@ -169,18 +199,17 @@ impl<'a> Processor<'a, '_> {
         'a: 'w,
     {
         let consumer = self.consumer;
-        if let Phase::Running(shutdown) = &mut self.phase
-            && shutdown.as_mut().poll(context).is_ready()
-        {
-            self.stop(Ok(()));
-        }
+        self.needs_update |= self.phase.poll_shutdown(context);
         while wakeup.as_mut().poll(context).is_ready() {
             wakeup.set(consumer.wakeup.notified());
             self.needs_update = true;
         }
-        if std::mem::take(&mut self.needs_update) {
+        if std::mem::take(&mut self.needs_update) || self.updated_at.elapsed() >= OWNERSHIP_CHECK_INTERVAL {
+            self.updated_at = std::time::Instant::now();
             let (over, step) = consumer.act(|state, now| self.update(state, now))?;
-            over.into_iter().for_each(|assignment| self.tasks.cancel(assignment));
+            if !over.is_empty() {
+                self.workers.cancel(|(assignment, _)| over.contains(&assignment));
+            }
             match (consumer.perform(step), &self.phase) {
                 (Ok(Some(())), Phase::Stopping(result)) => return Poll::Ready(result.clone()),
                 (Ok(_), _) => {}
@@ -195,11 +224,8 @@ impl<'a> Processor<'a, '_> {
         Poll::Pending
     }
 
-    /// The first error wins.
     fn stop(&mut self, result: Result<(), ProcessError>) {
-        if !matches!(self.phase, Phase::Stopping(Err(_))) {
-            (self.phase, self.needs_update) = (Phase::Stopping(result), true);
-        }
+        self.needs_update |= self.phase.stop(result);
     }
 
     /// Does the work of a poll. Returns the partitions whose handlers must be cancelled, and is ready once it has stopped.
@@ -209,7 +235,7 @@ impl<'a> Processor<'a, '_> {
         if listener_step.is_none() {
             state.poll_engine(now, 0);
         }
-        let over = self.scheduler.update(&state.engine, now.at, is_stopping);
+        let over = self.scheduler.update(&mut state.engine, now.at, is_stopping);
         let drain_deadline = self.scheduler.drain_deadline();
         state.keep_waiting(now, drain_deadline);
         self.has_uncommitted_drain |= !over.is_empty();
@@ -220,7 +246,7 @@ impl<'a> Processor<'a, '_> {
         }
         let is_drained = drain_deadline.is_none() && self.commit.is_none();
         let step = match (listener_step, state.events.front()) {
-            (Some(PollStep::Panic(panic)), _) => PollStep::Panic(panic),
+            (Some(failure @ (PollStep::Panic(_) | PollStep::Failed(_))), _) => failure,
             _ if is_stopping && is_drained => PollStep::Ready(()),
             (Some(step), _) => step,
             (None, Some(ConsumerEvent::Revoked { .. })) if !is_drained => PollStep::Wait,
@@ -247,28 +273,30 @@ impl<'a> Processor<'a, '_> {
     }
 
     fn start_handlers(&mut self) -> Result<(), Error> {
-        let (scheduler, free) = (&mut self.scheduler, self.concurrency - self.tasks.len());
+        let (scheduler, free) = (&mut self.scheduler, self.workers.free());
+        if free == 0 {
+            return Ok(());
+        }
         let started = self.consumer.shared.apply(|state, now| {
             let started = Vec::from_iter(std::iter::from_fn(|| scheduler.start(&mut state.engine, now)).take(free));
             (started, std::mem::take(&mut scheduler.needs_wake).then(|| state.engine.next_wake()).flatten())
         })?;
-        for (id, partition, record) in started {
-            self.tasks.start(id, (self.handle)(partition, record));
+        for (id, partition, records) in started {
+            self.workers.start(id, partition, records);
         }
         Ok(())
     }
 
-    /// Returns whether any has finished.
+    /// Returns whether a slot has become free.
     fn poll_handlers(&mut self, context: &mut Context<'_>) -> Result<bool, Error> {
-        let began = std::time::Instant::now();
-        let finished = self.tasks.poll(context, || began.elapsed() < TIME_SLICE);
+        let (finished, has_freed) = self.workers.poll(context);
         if finished.is_empty() {
-            return Ok(false);
+            return Ok(has_freed);
         }
         self.consumer.shared.apply(|state, _| {
             for (id, outcome) in finished {
-                self.scheduler.finish(&mut state.engine, id, outcome.is_ok());
-                outcome.unwrap_or_else(|failed| self.stop(Err(ProcessError::Handler(failed))));
+                self.scheduler.end(&mut state.engine, id, &outcome.finished);
+                outcome.failed.into_iter().for_each(|failed| self.stop(Err(ProcessError::Handler(failed))));
             }
             // Only then can a partition be draining.
             self.needs_update |= !state.events.is_empty() || matches!(self.phase, Phase::Stopping(_));
@@ -277,13 +305,14 @@ impl<'a> Processor<'a, '_> {
     }
 }
 
-impl Drop for Processor<'_, '_> {
+impl Drop for Processor<'_> {
     fn drop(&mut self) {
         self.consumer.detach_callback();
         // This fails only if the engine has already stopped.
         let _ = self.consumer.shared.with(|state, now| {
             state.is_processing = false;
             state.take_back(now, |_| true);
+            state.engine.unsplit(now, self.consumer.stores_offsets_manually);
         });
     }
 }

@@ -7,22 +7,23 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// The options of [`Consumer::process`](crate::Consumer::process).
+/// The options of [`Consumer::process`](crate::Consumer::process), its batch form, and
+/// [`ShareConsumer::process`](crate::ShareConsumer::process).
 #[must_use]
 pub struct ProcessOptions<'a> {
-    pub(super) limits: Limits,
-    pub(super) retries: Retries<'a>,
-    pub(super) shutdown: Task<'a, ()>,
+    pub(crate) limits: Limits,
+    pub(crate) retries: Retries<'a>,
+    pub(crate) shutdown: Task<'a, ()>,
 }
 
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Limits {
-    pub(super) concurrency: usize,
-    pub(super) buffer_bytes: usize,
-    pub(super) drain_timeout: Duration,
+pub(crate) struct Limits {
+    pub(crate) concurrency: usize,
+    pub(crate) buffer_bytes: usize,
+    pub(crate) drain_timeout: Duration,
 }
 
-pub(super) struct Retries<'a> {
+pub(crate) struct Retries<'a> {
     pub(super) count: u32,
     pub(super) backoff: Duration,
     pub(super) backoff_max: Duration,
@@ -30,7 +31,8 @@ pub(super) struct Retries<'a> {
 }
 
 impl<'a> ProcessOptions<'a> {
-    /// Handles up to `concurrency` records at a time, including those that wait for a retry.
+    /// Runs up to `concurrency` handlers at a time. Records that wait for a retry do not count, but once 10,000 do, no
+    /// others start.
     pub fn new(concurrency: usize) -> Self {
         ProcessOptions {
             limits: Limits { concurrency, buffer_bytes: 64 << 20, drain_timeout: Duration::from_secs(20) },
@@ -68,6 +70,9 @@ impl<'a> ProcessOptions<'a> {
 
     /// Limits the memory of records that are being handled or wait behind their key. The default is 64 MiB. One partition
     /// can use half of what the others leave free.
+    ///
+    /// In a consumer group, a partition also pauses when a commit's metadata could no longer name its unfinished records.
+    /// That is at 6,000 of them, or at 2,700 if nine in ten records between them are finished.
     pub fn buffer_bytes(mut self, bytes: usize) -> Self {
         self.limits.buffer_bytes = bytes;
         self
@@ -76,9 +81,7 @@ impl<'a> ProcessOptions<'a> {
     /// How long a revocation or shutdown waits before it cancels the remaining handlers. No handler starts in the second
     /// half. The default is 20 s, and at most half of `max.poll.interval.ms` applies.
     ///
-    /// The final commit may take 8 s more. After a timeout, all records from the first unfinished one are handled
-    /// again. Other keys run ahead of a busy key with a backlog, so its drain may time out. A smaller `buffer_bytes`
-    /// then repeats fewer records.
+    /// The final commit may take 8 s more. Only the records of cancelled handlers are handled again.
     pub fn drain_timeout(mut self, timeout: Duration) -> Self {
         self.limits.drain_timeout = timeout;
         self
@@ -105,7 +108,7 @@ pub struct FailedRecord {
     pub partition: TopicPartition,
     /// The record.
     pub record: ConsumedRecord,
-    /// The error of the last attempt, or a description of its panic or timeout.
+    /// The error of the last attempt, or a description of its panic or timeout. `error.is::<E>()` tests its type.
     pub error: Arc<dyn std::error::Error + Send + Sync>,
     /// How often the handler was called for it.
     pub attempts: u32,
@@ -122,21 +125,23 @@ impl fmt::Display for FailedRecord {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum FailureAction {
-    /// Counts it as processed, and continues with the next record of its key.
+    /// Counts it as processed, and continues with the next record of its key. In a share group, this rejects it, so the
+    /// broker writes a dead letter.
     Skip,
     /// Tries once more after the backoff.
     Retry,
-    /// Drains, and fails with [`ProcessError::Handler`]. The record is not committed.
+    /// Drains, and fails with [`ProcessError::Handler`]. The record is not committed, and a share group
+    /// delivers it again.
     Stop,
 }
 
-/// Why [`Consumer::process`](crate::Consumer::process) stopped.
+/// Why [`Consumer::process`](crate::Consumer::process) or one of its variants stopped.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub enum ProcessError {
-    /// Polling or committing failed.
+    /// Polling, committing or a transaction failed.
     Consumer(Error),
-    /// The failure policy chose [`FailureAction::Stop`].
+    /// The failure policy chose [`FailureAction::Stop`], or an exactly-once handler failed.
     Handler(Box<FailedRecord>),
 }
 

@@ -1,6 +1,8 @@
 //! Decides which records start, within the limits, and when a partition has drained. It runs under the engine's lock.
 
 use super::backlog::Backlog;
+use super::history::History;
+use super::options::Limits;
 use super::tasks::TaskId;
 use client::{ConsumedRecord, Consumer as Engine, Instant, Now, TopicPartition};
 use std::collections::{BTreeMap, BTreeSet};
@@ -9,6 +11,9 @@ use std::collections::{BTreeMap, BTreeSet};
 #[derive(Default)]
 pub(super) struct Scheduler {
     buffer_bytes: usize,
+    batch_max: usize,
+    /// Without a group there are no commits, whose metadata limits the unfinished records.
+    has_group: bool,
     drain_ms: u64,
     used_bytes: usize,
     pub(super) last_opened: u64,
@@ -23,12 +28,13 @@ pub(super) struct Scheduler {
 struct Partition {
     id: TopicPartition,
     backlog: Backlog,
+    history: History,
     draining_since: Option<Instant>,
 }
 
 impl Scheduler {
-    pub(super) fn new(buffer_bytes: usize, drain_ms: u64) -> Scheduler {
-        Scheduler { buffer_bytes, drain_ms, ..Scheduler::default() }
+    pub(super) fn new(limits: Limits, batch_max: usize, drain_ms: u64, has_group: bool) -> Scheduler {
+        Scheduler { buffer_bytes: limits.buffer_bytes, batch_max, has_group, drain_ms, ..Scheduler::default() }
     }
 
     /// Adds the newly assigned partitions.
@@ -38,14 +44,16 @@ impl Scheduler {
         let new = Vec::from_iter(new.map(|(assignment, id)| (assignment, id.clone())));
         for (assignment, id) in new {
             self.last_opened = self.last_opened.max(assignment);
-            self.partitions.insert(assignment, Partition { id, backlog: Backlog::default(), draining_since: None });
+            let partition =
+                Partition { id, backlog: Backlog::default(), history: History::new(), draining_since: None };
+            self.partitions.insert(assignment, partition);
             self.candidates.insert(assignment);
         }
     }
 
     /// Drains the partitions that are being revoked, or all if it `is_stopping`. Removes and returns those that are
     /// drained or lost, whose remaining handlers must be cancelled.
-    pub(super) fn update(&mut self, engine: &Engine, now: Instant, is_stopping: bool) -> Vec<u64> {
+    pub(super) fn update(&mut self, engine: &mut Engine, now: Instant, is_stopping: bool) -> Vec<u64> {
         let is_over = |assignment: &u64, partition: &mut Partition| {
             if !partition.is_owned(*assignment, engine) {
                 return true;
@@ -55,12 +63,8 @@ impl Scheduler {
             }
             let is_late = now.ms_since(*partition.draining_since.get_or_insert(now)) >= self.drain_ms;
             let is_over = is_late || !partition.backlog.is_running() && !partition.may_start(now, self.drain_ms);
-            if is_over && (partition.backlog.is_running() || partition.backlog.has_gap()) {
-                let ((topic, index), offset) =
-                    (&partition.id, partition.backlog.first_unfinished().unwrap_or_default());
-                tracing::warn!(
-                    "{topic}-{index} did not drain in time, so its records from offset {offset} will repeat"
-                );
+            if is_over {
+                partition.close(*assignment, engine);
             }
             is_over
         };
@@ -75,50 +79,59 @@ impl Scheduler {
         self.partitions.values().filter_map(|partition| Some(partition.draining_since?.plus_ms(self.drain_ms))).min()
     }
 
-    pub(super) fn finish(&mut self, engine: &mut Engine, (assignment, number): TaskId, is_processed: bool) {
+    pub(super) fn end(&mut self, engine: &mut Engine, (assignment, _): TaskId, finished: &[ConsumedRecord]) {
         let Some(partition) = self.partitions.get_mut(&assignment) else { return };
-        if !is_processed {
-            return partition.backlog.fail(number);
-        }
         self.used_bytes -= partition.backlog.bytes;
-        partition.backlog.finish(number);
+        partition.backlog.end(finished);
         self.used_bytes += partition.backlog.bytes;
         partition.store_offset(assignment, engine);
         self.candidates.insert(assignment);
     }
 
-    /// The next record to handle.
-    pub(super) fn start(&mut self, engine: &mut Engine, now: Now) -> Option<(TaskId, TopicPartition, ConsumedRecord)> {
+    /// The records for the next call of the handler.
+    pub(super) fn start(
+        &mut self,
+        engine: &mut Engine,
+        now: Now,
+    ) -> Option<(TaskId, TopicPartition, Vec<ConsumedRecord>)> {
         loop {
             let assignment = *self.candidates.range(self.last_started + 1..).next().or(self.candidates.first())?;
             self.last_started = assignment;
             self.read(engine, now, assignment);
             let partition = self.partitions.get_mut(&assignment)?;
             if partition.may_start(now.at, self.drain_ms)
-                && let Some((number, record)) = partition.backlog.start()
+                && let Some((number, batch)) =
+                    partition.backlog.start(self.batch_max, partition.draining_since.is_some())
             {
-                return Some(((assignment, number), partition.id.clone(), record));
+                return Some(((assignment, number), partition.id.clone(), batch));
             }
             self.candidates.remove(&assignment);
         }
     }
 
-    /// Takes fetched records until one is ready. A partition stops when it holds as much as is still free, so that those
-    /// with slow keys leave room for the others.
+    /// Takes fetched records until a batch is ready. A partition stops when it holds as much as is still free, so that
+    /// those with slow keys leave room for the others.
     fn read(&mut self, engine: &mut Engine, now: Now, assignment: u64) {
         let Some(partition) = self.partitions.get_mut(&assignment) else { return };
         if partition.draining_since.is_some() || engine.assignment_of(&partition.id) != Some(assignment) {
             return;
         }
-        let backlog = &mut partition.backlog;
-        while !backlog.has_ready() && backlog.bytes <= self.buffer_bytes.saturating_sub(self.used_bytes) {
-            let (record, needs_wake) = engine.next_record_of(now, &partition.id);
+        let Partition { id, backlog, history, .. } = partition;
+        history.refresh(engine, id);
+        while backlog.ready_count() < self.batch_max
+            && backlog.bytes <= self.buffer_bytes.saturating_sub(self.used_bytes)
+            && (!self.has_group || backlog.fits_metadata(|| engine.position(id)))
+        {
+            let (record, needs_wake) = engine.next_record_of(now, id);
             self.needs_wake |= needs_wake;
-            // The position may have moved past transaction markers.
+            let is_finished = history.skips(engine, id, record.as_ref());
+            // The position may have moved past transaction markers and finished records.
             let Some(record) = record else { return partition.store_offset(assignment, engine) };
-            self.used_bytes -= backlog.bytes;
-            backlog.push(&record);
-            self.used_bytes += backlog.bytes;
+            if !is_finished {
+                self.used_bytes -= backlog.bytes;
+                backlog.push(&record);
+                self.used_bytes += backlog.bytes;
+            }
         }
     }
 }
@@ -132,6 +145,18 @@ impl Partition {
     /// The second half of a drain is left to the running handlers, so that they need not be cancelled.
     fn may_start(&self, now: Instant, drain_ms: u64) -> bool {
         self.draining_since.is_none_or(|since| self.backlog.has_gap() && now.ms_since(since) < drain_ms / 2)
+    }
+
+    /// Prepares the last commit.
+    fn close(&mut self, assignment: u64, engine: &mut Engine) {
+        if self.backlog.is_running() {
+            let (topic, index) = &self.id;
+            tracing::warn!(
+                "{topic}-{index} did not drain in time, so the records of its cancelled handlers will repeat"
+            );
+        }
+        self.store_offset(assignment, engine);
+        self.history.store(engine, &self.id, self.backlog.unfinished());
     }
 
     fn store_offset(&self, assignment: u64, engine: &mut Engine) {

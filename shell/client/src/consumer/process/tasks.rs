@@ -9,10 +9,10 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll, Wake, Waker};
 
-pub(super) type Task<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
+pub(crate) type Task<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
 
-/// The number of a partition's assignment, and of a record in it.
-pub(super) type TaskId = (u64, u64);
+/// The number of a partition's assignment, and of a record in it. A share group has no assignment numbers.
+pub(crate) type TaskId = (u64, u64);
 
 pub(super) struct Tasks<'a, T> {
     running: BTreeMap<TaskId, (Task<'a, T>, Arc<TaskWaker>)>,
@@ -46,8 +46,8 @@ impl<'a, T> Tasks<'a, T> {
         self.running.insert(id, (task, waker));
     }
 
-    pub(super) fn cancel(&mut self, assignment: u64) {
-        self.running.retain(|id, _| id.0 != assignment);
+    pub(super) fn cancel(&mut self, is_cancelled: impl Fn(TaskId) -> bool) {
+        self.running.retain(|id, _| !is_cancelled(*id));
     }
 
     /// Polls each woken future once, but stops early if `has_time` says so, and returns the results.

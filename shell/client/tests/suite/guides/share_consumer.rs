@@ -17,6 +17,20 @@ fn join_queue(bootstrap: &str, group: &str, topic: &str, mode: &str) -> Result<S
     Ok(consumer)
 }
 
+async fn process_jobs(consumer: ShareConsumer, shutdown: impl Future + Send) -> Result<(), ProcessError> {
+    let handle = async |_, job: ConsumedRecord| {
+        println!("{}", str::from_utf8(job.value.as_deref().unwrap_or_default())?);
+        Ok::<(), Box<dyn std::error::Error + Send + Sync>>(())
+    };
+    // Only an invalid job is a dead letter. The others wait until the outage is over.
+    let decide = async |failed: FailedRecord| match failed.error.is::<std::str::Utf8Error>() {
+        true => FailureAction::Skip,
+        false => FailureAction::Retry,
+    };
+    let result = consumer.process(ProcessOptions::new(100).on_failure(decide).shutdown(shutdown), handle).await;
+    result.and(consumer.close().await.map_err(ProcessError::from))
+}
+
 async fn start_at_earliest(client: &Client, group: &str) -> Result<(), Error> {
     let change = ("share.auto.offset.reset".into(), ConfigChange::Set("earliest".into()));
     client.alter_configs(ConfigResource::Group(group.into()), vec![change], false).await
@@ -128,5 +142,27 @@ fn a_long_job_renews_its_lock() {
         run_long_job(&consumer, &records[0], Duration::from_millis(20), job).await?;
         assert_eq!(consumer.metrics().acknowledgements, 3, "two renewals and one accept");
         consumer.close().await
+    });
+}
+
+#[test]
+fn an_invalid_job_becomes_a_dead_letter_with_its_headers() {
+    // Kafka has no default dead-letter topic.
+    if is_outside() {
+        return;
+    }
+    with_cluster(async |bootstrap| {
+        let consumer = queue(&bootstrap, "implicit", &["good"]).await?;
+        let client = Client::connect(&bootstrap).await?;
+        produce(&client, vec![ProducerRecord::new(topic(), vec![0xff]).partition(0).header("source", "web")]).await?;
+        let letters = client.consumer(ConsumerOptions::default());
+        letters.assign([((format!("__dlq.{}", topic()).into(), PartitionIndex(0)), Some(Offset(0)))]).await?;
+        let has_letter = async {
+            let letter = read(&letters, 1).await.expect("a record").remove(0);
+            assert_eq!(letter.value, Some(vec![0xff].into()));
+            assert!(letter.headers.contains(&("source".into(), Some("web".into()))), "{letter:?}");
+        };
+        process_jobs(consumer, has_letter).await.expect("it shuts down");
+        Ok(())
     });
 }
