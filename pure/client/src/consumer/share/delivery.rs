@@ -16,7 +16,7 @@ pub struct ShareRecord {
     pub delivery_count: u16,
     record: ConsumedRecord,
     /// Tells deliveries of the same offset apart.
-    delivery: u64,
+    pub(super) delivery: u64,
 }
 
 impl std::ops::Deref for ShareRecord {
@@ -28,7 +28,7 @@ impl std::ops::Deref for ShareRecord {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum State {
+pub(super) enum State {
     Unacknowledged,
     /// The next poll or commit sends this acknowledgement.
     Acknowledged(AcknowledgeType),
@@ -43,7 +43,7 @@ pub struct Delivery {
     pub source: Source,
     partition: TopicPartition,
     offset: Offset,
-    state: State,
+    pub(super) state: State,
     /// Kept only for renewal.
     record: Option<Box<ShareRecord>>,
 }
@@ -83,7 +83,7 @@ impl ShareConsumer {
     /// In implicit mode, accepts the records of the previous poll. Returns how many remain unacknowledged.
     pub(super) fn accept_implicitly(&mut self) -> usize {
         let open = self.delivered.values_mut().filter(|delivery| delivery.state == State::Unacknowledged);
-        if self.options.acknowledgement_mode == AcknowledgementMode::Explicit {
+        if self.options.acknowledgement_mode == AcknowledgementMode::Explicit || self.concurrent.is_some() {
             return open.count();
         }
         open.for_each(|delivery| delivery.state = State::Acknowledged(AcknowledgeType::Accept));

@@ -5,6 +5,7 @@
 
 mod acknowledgements;
 mod acquisition;
+mod concurrent;
 mod delivery;
 mod events;
 mod membership;
@@ -24,6 +25,7 @@ use super::{ConsumerEvent, TopicPartition};
 use crate::cluster::Cluster;
 use crate::{Event, Transmit};
 use acquisition::Acquisition;
+use concurrent::Concurrent;
 use delivery::{Commit, Delivery};
 use membership::Membership;
 use requests::Rotation;
@@ -67,6 +69,7 @@ pub struct ShareConsumerMetrics {
 /// The share consumer engine.
 ///
 /// It does not fetch while it holds records, so its buffers and queues are bounded by one fetch response per broker.
+/// In `concurrent` processing, the application limits the records that it holds beyond those.
 #[derive(Debug)]
 pub struct ShareConsumer {
     options: ShareConsumerOptions,
@@ -85,6 +88,7 @@ pub struct ShareConsumer {
     /// The record limit of the poll that is waiting.
     wanted_records: Option<usize>,
     polled_at: Instant,
+    concurrent: Option<Concurrent>,
     is_closing: bool,
     topic_errors: TopicErrors,
     events: VecDeque<ShareEvent>,
@@ -112,6 +116,7 @@ impl ShareConsumer {
             lock_duration_ms: None,
             wanted_records: None,
             polled_at: Instant(0),
+            concurrent: None,
             is_closing: false,
             topic_errors: TopicErrors::default(),
             events: VecDeque::new(),
@@ -140,28 +145,36 @@ impl ShareConsumer {
     /// # Errors
     /// [`UsageError::NotSubscribed`] or [`UsageError::Unacknowledged`].
     pub fn poll(&mut self, now: Now, records_max: usize) -> Result<Vec<ShareRecord>, UsageError> {
-        if self.membership.topics.is_empty() {
-            return Err(UsageError::NotSubscribed);
-        }
-        let unacknowledged = self.accept_implicitly();
-        if unacknowledged > 0 {
-            return Err(UsageError::Unacknowledged(unacknowledged));
-        }
-        self.now = now.at;
-        self.polled_at = now.at;
-        for submission in self.collect_acknowledgements(None) {
-            self.submit(submission);
-        }
-        if !self.is_closing {
-            self.membership.join();
-        }
-        self.expire_session(now.at);
-        self.maintain_locks(now.at);
+        self.check_poll()?;
+        self.begin_poll(now.at);
         let records_max = records_max.min(self.options.poll_records_max).max(1);
         let records = self.deliver(records_max);
         self.wanted_records = records.is_empty().then_some(records_max);
         self.drive(now);
         Ok(records)
+    }
+
+    fn check_poll(&mut self) -> Result<(), UsageError> {
+        if self.membership.topics.is_empty() {
+            return Err(UsageError::NotSubscribed);
+        }
+        match self.accept_implicitly() {
+            0 => Ok(()),
+            unacknowledged => Err(UsageError::Unacknowledged(unacknowledged)),
+        }
+    }
+
+    fn begin_poll(&mut self, now: Instant) {
+        self.now = now;
+        self.polled_at = now;
+        for submission in self.collect_acknowledgements(None) {
+            self.submit(submission);
+        }
+        if !self.is_closing && !self.membership.topics.is_empty() {
+            self.membership.join();
+        }
+        self.expire_session(now);
+        self.maintain_locks(now);
     }
 
     /// The application has stopped waiting for records.

@@ -1,9 +1,11 @@
 //! Decides when each session fetches, acknowledges and closes.
 //!
 //! The consumer fetches only during a poll that has nothing to return and while it holds no records. A broker with a
-//! fetch in flight is therefore owed no acknowledgement, and none ever waits behind a long poll.
+//! fetch in flight is therefore owed no acknowledgement, and none ever waits behind a long poll. Concurrent
+//! processing is the exception, and its fetches wait only briefly.
 
 use super::acknowledgements::{Purpose, Submission, take_request};
+use super::concurrent::FETCH_WAIT_MS_MAX;
 use super::session::{CLOSE_EPOCH, InFlight, OPEN_EPOCH, Partitions, Session};
 use super::{AcquireMode, ShareConsumer};
 use crate::cluster::Target;
@@ -43,7 +45,7 @@ impl ShareConsumer {
     }
 
     pub(super) fn send_requests(&mut self, now: Instant) {
-        let holds_records = !self.prefetched.is_empty() || !self.delivered.is_empty();
+        let holds_records = !self.prefetched.is_empty() || !self.delivered.is_empty() && self.concurrent.is_none();
         let leaders = self.wanted_records.filter(|_| !holds_records).map(|_| self.leaders(now));
         if let Some(leaders) = &leaders {
             self.send_fetches(now, leaders);
@@ -89,6 +91,9 @@ impl ShareConsumer {
             let is_probing = self.rotation.empty_fetches < leaders.len() && self.options.fetch_min_bytes <= 1;
             wait_ms = if is_probing { 0 } else { wait_ms / i32::try_from(leaders.len()).unwrap_or(i32::MAX) };
             ready = self.next_turn(now, &ready, wait_ms).into_iter().collect();
+        }
+        if !self.delivered.is_empty() {
+            wait_ms = wait_ms.min(FETCH_WAIT_MS_MAX);
         }
         for node in ready {
             self.send_fetch(now, node, leaders[&node].clone(), wait_ms);
