@@ -16,6 +16,12 @@ impl Consumer {
         self.fetcher.set_mode(Mode::Split);
     }
 
+    /// Undoes `split`: polls return records again, and mark them as processed unless it `stores_offsets`.
+    pub fn unsplit(&mut self, now: Now, stores_offsets: bool) {
+        self.fetcher.unsplit(if stores_offsets { Mode::Stored } else { Mode::Polled });
+        self.drive(now);
+    }
+
     #[must_use]
     pub fn is_split(&self) -> bool {
         self.fetcher.mode == Mode::Split

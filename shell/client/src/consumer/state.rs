@@ -151,7 +151,7 @@ impl ConsumerState {
         records_max: usize,
         ready: impl FnOnce(&mut Self, Vec<PartitionRecords>) -> Option<T>,
     ) -> PollStep<T> {
-        if let Some(step) = self.listener_step() {
+        if let Some(step) = self.check_not_processing().err().map(PollStep::Failed).or_else(|| self.listener_step()) {
             return step;
         }
         let polled = self.poll_engine(now, records_max);

@@ -249,6 +249,15 @@ impl Fetcher {
         }
     }
 
+    pub fn unsplit(&mut self, mode: Mode) {
+        (self.mode, self.trim_at) = (mode, None);
+        self.states
+            .values_mut()
+            .for_each(|partition_state| (partition_state.sized, partition_state.batch_bytes) = (None, 0));
+        self.turn =
+            self.states.iter().filter(|(_, it)| !it.queue.is_empty()).map(|(partition, _)| partition.clone()).collect();
+    }
+
     pub fn assign(&mut self, partition: TopicPartition, from: Option<Position>) {
         let reset = Some(self.options.reset).filter(|reset| *reset != AutoOffsetReset::Nearest);
         let state = from.map_or(State::Unknown(reset.unwrap_or(AutoOffsetReset::Latest)), |_| State::At);
