@@ -6,6 +6,7 @@ mod block_digests;
 mod bucket_objects;
 mod cidr;
 mod client_metrics;
+mod commit_metadata;
 mod conditions;
 mod console;
 mod consumer_groups;
@@ -65,6 +66,7 @@ impl Tally {
             epoch_history::run(&mut Rng::new(case));
             manifests::run(&mut Rng::new(case));
             cidr::run(&mut Rng::new(case));
+            commit_metadata::run(&mut Rng::new(case));
             conditions::run(&mut Rng::new(case));
             client_metrics::run(&mut Rng::new(case));
             console::run(&mut Rng::new(case));
