@@ -92,7 +92,7 @@ pub use client::{Discovery, Target, host_and_port, is_loopback, is_wildcard};
 #[doc(hidden)]
 pub use connection::Cause;
 pub use consumer::{Consumer, ConsumerRecords, PartitionStream, RebalanceFuture, RebalanceListener, RecordStream};
-pub use consumer::{FailedRecord, FailureAction, ProcessError, ProcessOptions};
+pub use consumer::{ExactlyOnceProcessor, FailedRecord, FailureAction, ProcessError, ProcessOptions};
 pub use consumer::{Rebalance, RebalanceFn};
 pub use error::Error;
 pub use options::{
@@ -133,6 +133,12 @@ pub mod batches {
 pub mod requests {
     pub use client::Admin;
     pub use client::admin::DescribeAcls;
+}
+
+/// The commit metadata of `Consumer::process`, for the fuzzer. Not part of this crate's stable API.
+#[doc(hidden)]
+pub mod commit_metadata {
+    pub use crate::consumer::process::finished::{Commit, Finished};
 }
 
 /// Kerberos, shared with Vltava's broker. Not part of this crate's stable API.

@@ -1,16 +1,18 @@
 //! The async consumer: subscription, polling and closing. The engine decodes batches and runs the group protocols.
 
 mod commits;
+mod exactly_once;
 mod listener;
 mod partition_ends;
 mod partitions;
 mod positions;
-mod process;
+pub(crate) mod process;
 mod rebalance;
 mod records;
 mod state;
 mod stream;
 
+pub use exactly_once::ExactlyOnceProcessor;
 pub(crate) use listener::ListenerResult;
 pub use listener::{Rebalance, RebalanceFn, RebalanceFuture, RebalanceListener};
 pub use partitions::PartitionStream;

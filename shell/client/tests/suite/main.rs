@@ -4,6 +4,7 @@
 mod basics;
 mod consuming;
 mod enqueueing;
+mod exactly_once;
 mod failures;
 mod fake;
 mod guides;

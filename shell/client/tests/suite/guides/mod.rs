@@ -1,7 +1,7 @@
 //! Runs the code of the manual's client guides against a real broker.
 
 mod clients;
-mod programs;
+pub mod programs;
 mod readme;
 mod security;
 mod share_consumer;

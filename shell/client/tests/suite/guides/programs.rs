@@ -7,7 +7,7 @@ mod blocking;
 #[path = "../../../examples/web_service.rs"]
 mod web_service;
 #[path = "../../../examples/worker.rs"]
-mod worker;
+pub mod worker;
 
 use crate::harness::*;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
