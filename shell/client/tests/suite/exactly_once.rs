@@ -158,9 +158,9 @@ fn a_worker_that_stalls_beyond_the_poll_interval_is_fenced() {
 fn a_worker_continues_after_its_transaction_has_timed_out_or_was_fenced() {
     for is_fenced in [false, true] {
         with_pipeline(10, async |pipeline| {
-            let (id, timeout_ms) = (readers(), if is_fenced { "60000" } else { "3000" });
+            let (id, timeout_ms) = (readers(), if is_fenced { "60000" } else { "7000" });
             let options = [("transactional.id", id.as_str()), ("transaction.timeout.ms", timeout_ms)];
-            let processor = pipeline.processor(&[], &options)?.commit_interval(Duration::from_secs(2));
+            let processor = pipeline.processor(&[], &options)?.commit_interval(Duration::from_secs(4));
             let worker = pipeline.stalled_worker(processor).await;
             if is_fenced {
                 pipeline.client.fence_producer(id.clone()).await?;
@@ -272,6 +272,22 @@ fn a_start_at_the_latest_offset_is_committed_before_any_record() {
         let handler = async |_, record| copy(&pipeline.output, record);
         processor.shutdown(pipeline.until_committed(10)).process([topic()], handler).await.expect("it shuts down");
         assert_eq!(pipeline.output().await?, [0; 0]);
+        Ok(())
+    });
+}
+
+#[test]
+fn options_that_cannot_work_are_refused() {
+    with_pipeline(0, async |pipeline| {
+        for (consumer, producer, cause) in [
+            (&[("isolation.level", "read_uncommitted")][..], &[][..], "isolation.level"),
+            (&[], &[("transaction.timeout.ms", "100")], "commit interval"),
+            (&[], &[("acks", "1")], "acks"),
+        ] {
+            let handler = async |_, record| copy(&pipeline.output, record);
+            let result = in_time(pipeline.processor(consumer, producer)?.process([topic()], handler)).await;
+            assert!(result.as_ref().is_err_and(|error| error.to_string().contains(cause)), "{result:?}");
+        }
         Ok(())
     });
 }

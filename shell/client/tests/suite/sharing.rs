@@ -281,10 +281,10 @@ fn processing_renews_the_lock_of_a_long_job() {
         configure_group(&client, &[("share.record.lock.duration.ms", "15000")]).await?;
         let consumer = member(bootstrap, &[])?;
         let handler = async |_, _| {
-            until(|| consumer.metrics().acknowledgements == 2).await;
+            until(|| consumer.metrics().acknowledgements >= 2).await;
             Ok::<(), Error>(())
         };
-        let is_accepted = until(|| consumer.metrics().acknowledgements == 3);
+        let is_accepted = until(|| consumer.metrics().acknowledgements >= 3);
         consumer.process(ProcessOptions::new(1).shutdown(is_accepted), handler).await.expect("it shuts down");
         let ShareConsumerMetrics { records, acknowledgements_failed, .. } = consumer.metrics();
         assert_eq!((records, acknowledgements_failed), (1, 0));

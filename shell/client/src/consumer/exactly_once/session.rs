@@ -4,7 +4,7 @@
 //! earlier assignment. The checks of ownership here only end such a transaction sooner.
 
 use super::progress::Progress;
-use super::transactions::{Outcome, Transactions, is_recoverable, until_answered};
+use super::transactions::{Outcome, Transactions, is_recoverable};
 use crate::admin::RETRY_WAIT;
 use crate::consumer::state::{ConsumerState, PollStep};
 use crate::consumer::{Consumer, FailedRecord, ProcessError};
@@ -105,22 +105,22 @@ impl<'a> Session<'a> {
         if let Some(step) = state.listener_step() {
             return step;
         }
-        // With records left, this only keeps the membership alive.
         let has_new_partitions = self.progress.adopt(&state.engine);
+        // A poll for no records only keeps the membership alive.
         let records_max = if self.polled.is_empty() && !has_new_partitions { usize::MAX } else { 0 };
         self.polled.extend(state.poll_engine(now, records_max).into_iter().map(Run::from));
         if let Some(interruption) = self.interruption(state) {
             return PollStep::Ready(Step::Interrupt(interruption));
         }
         self.member = state.engine.group_metadata();
+        if self.polled.is_empty() && !state.events.is_empty() {
+            return state.next_event();
+        }
         if has_new_partitions || self.is_due() {
             return PollStep::Ready(Step::Commit);
         }
         if !self.polled.is_empty() {
             return PollStep::Ready(Step::Handle);
-        }
-        if !state.events.is_empty() {
-            return state.next_event();
         }
         self.wake_for_commit(state, now);
         PollStep::Idle
@@ -264,16 +264,23 @@ impl<'a> Session<'a> {
 
     /// Aborts the transaction, and returns to the last commit.
     async fn rewind(&mut self) -> Result<(), Error> {
-        if self.transactions.abort().await? == Outcome::Unknown {
-            let (consumer, sent) = (self.consumer, self.progress.uncommitted());
-            let committed = until_answered(|| consumer.committed(Vec::from_iter(sent.keys().cloned()))).await?;
-            if committed == sent {
-                self.progress.on_commit();
-            }
+        if self.transactions.abort().await? == Outcome::Unknown && self.was_committed().await? {
+            self.progress.on_commit();
         }
         self.polled.clear();
         (self.commit_at, self.handled) = (None, 0);
         self.consumer.act(|state, now| self.progress.rewind(state, now))
+    }
+
+    /// Whether the group has the offsets of the transaction that has just ended.
+    async fn was_committed(&self) -> Result<bool, Error> {
+        let sent = self.progress.uncommitted();
+        loop {
+            match self.consumer.committed(Vec::from_iter(sent.keys().cloned())).await {
+                Err(error) if is_recoverable(&error) => self.consumer.shared.sleep(RETRY_WAIT).await,
+                result => return result.map(|committed| committed == sent),
+            }
+        }
     }
 
     pub(super) async fn close_within(self, timeout: Duration) {

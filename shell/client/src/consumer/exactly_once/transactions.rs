@@ -130,13 +130,15 @@ impl Transactions {
 }
 
 /// Repeats a call for as long as it times out.
-pub(super) async fn until_answered<T, F>(call: impl Fn() -> F) -> Result<T, Error>
+async fn until_answered<T, F>(call: impl Fn() -> F) -> Result<T, Error>
 where
     F: Future<Output = Result<T, Error>>,
 {
     loop {
         match call().await {
-            Err(error) if error.group() == Some(ErrorGroup::Retriable) => tracing::warn!(%error, "retrying"),
+            Err(error) if error.group() == Some(ErrorGroup::Retriable) => {
+                tracing::warn!(%error, "still waiting for the transaction coordinator")
+            }
             result => return result,
         }
     }
