@@ -291,3 +291,23 @@ fn processing_renews_the_lock_of_a_long_job() {
         consumer.close().await
     });
 }
+
+#[test]
+fn processing_cancels_a_handler_whose_lock_was_not_renewed() {
+    with_queue(&["long"], async |bootstrap, client| {
+        let configs = [("share.record.lock.duration.ms", "15000"), ("share.renew.acknowledge.enable", "false")];
+        configure_group(&client, &configs).await?;
+        let (consumer, running) = (member(bootstrap, &[])?, tokio::sync::Mutex::new(()));
+        let handler = async |_, _| {
+            let _running = running.lock().await;
+            std::future::pending::<Result<(), Error>>().await
+        };
+        let is_cancelled = async {
+            until(|| running.try_lock().is_err()).await;
+            drop(in_time(running.lock()).await);
+        };
+        let options = ProcessOptions::new(1).drain_timeout(Duration::ZERO).shutdown(is_cancelled);
+        consumer.process(options, handler).await.expect("it shuts down");
+        consumer.close().await
+    });
+}

@@ -169,6 +169,24 @@ mod tests {
     }
 
     #[test]
+    fn records_of_a_later_leader_are_not_the_finished_ones() {
+        let mut finished =
+            Finished { ranges: [Offset(1)..Offset(3), Offset(4)..Offset(7)].into(), leader_epoch: LeaderEpoch(2) };
+        let skipped = [1, 1, 2, 2, 2, 3, 3].into_iter().zip(0..).map(|(epoch, offset)| {
+            finished.skips(&ConsumedRecord {
+                offset: Offset(offset),
+                timestamp: client::Timestamp(0),
+                timestamp_type: client::TimestampType::CreateTime,
+                leader_epoch: LeaderEpoch(epoch),
+                key: None,
+                value: None,
+                headers: Vec::new(),
+            })
+        });
+        assert_eq!(Vec::from_iter(skipped), [false, true, true, false, true, false, false]);
+    }
+
+    #[test]
     fn foreign_damaged_and_misplaced_metadata_is_rejected() {
         for text in ["", "node-17", PREFIX, "vltava-process:2:AAAAAAAA", "vltava-process:1:ž"] {
             assert_eq!(Finished::decode(text, COMMIT), None, "{text}");
