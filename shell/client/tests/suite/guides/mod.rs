@@ -22,6 +22,7 @@ fn every_rust_block_appears_verbatim_in_these_tests() {
             concat!(
                 include_str!("clients.rs"),
                 include_str!("../../../examples/worker.rs"),
+                include_str!("../../../examples/exactly_once.rs"),
                 include_str!("../../../examples/blocking.rs")
             ),
         ),
