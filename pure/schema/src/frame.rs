@@ -55,7 +55,18 @@ fn split_id(bytes: &[u8]) -> Option<(SchemaId, &[u8])> {
 /// A key or value with its prefix.
 #[must_use]
 pub fn join(id: i32, body: &[u8]) -> Vec<u8> {
-    [&[MAGIC_ID][..], &id.to_be_bytes(), body].concat()
+    SchemaId::Id(id).followed_by(body)
+}
+
+impl SchemaId {
+    /// The id as a prefix or a header has it.
+    #[must_use]
+    pub fn followed_by(self, rest: &[u8]) -> Vec<u8> {
+        match self {
+            SchemaId::Id(id) => [&[MAGIC_ID][..], &id.to_be_bytes(), rest].concat(),
+            SchemaId::Guid(guid) => [&[MAGIC_GUID][..], guid.as_bytes(), rest].concat(),
+        }
+    }
 }
 
 /// Parses a UUID in its usual form, with hyphens. `Uuid::try_parse` alone also accepts three others.

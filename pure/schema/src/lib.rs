@@ -1,4 +1,4 @@
-//! Avro, Protobuf and JSON Schema: parsing, compatibility, and converting records to and from JSON.
+//! Avro, Protobuf and JSON Schema: parsing, compatibility, and converting records to and from JSON or Rust types.
 //!
 //! Schemas and payloads are untrusted, and [`limits`] bounds the work on them. A reference resolves only to an [`Import`].
 
@@ -9,9 +9,11 @@ pub mod limits;
 mod matching;
 mod memory;
 mod protobuf;
+mod typed;
 
 pub use json::sorted_text;
 pub use matching::{Matcher, is_same_text};
+pub use typed::Resolved;
 
 use frame::Payload;
 use std::fmt;

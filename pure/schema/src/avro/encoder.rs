@@ -31,6 +31,13 @@ pub fn encode(schema: &Schema, text: &str) -> Result<Vec<u8>, Fault> {
     Ok(encoder.out)
 }
 
+/// The field must have a default.
+pub fn encode_default(schema: &Schema, field: &Field) -> Result<Vec<u8>, Fault> {
+    let mut encoder = Encoder { schema, out: Vec::new(), steps_left: Some(STEPS_FREE), is_default: false };
+    encoder.default(field, 0).map_err(Fault::in_default)?;
+    Ok(encoder.out)
+}
+
 /// The branch of a union that `text` would be encoded as.
 pub fn branch_for(schema: &Schema, branches: &[TypeId], text: &str) -> Option<TypeId> {
     let steps_left = Some(STEPS_PER_BYTE * text.len() + 4 * branches.len() + 64);

@@ -6,8 +6,10 @@ use std::fmt::{self, Write};
 const EXCERPT_CHARS_MAX: usize = 100;
 const PATH_STEPS_MAX: usize = 16;
 
+#[derive(Debug)]
 pub struct Fault(Box<Detail>);
 
+#[derive(Debug)]
 struct Detail {
     cause: String,
     /// From the innermost to the outermost.
@@ -41,6 +43,26 @@ impl Fault {
 
     pub fn depth(&self) -> usize {
         self.0.steps.len()
+    }
+}
+
+impl fmt::Display for Fault {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.write_str(&self.0.cause)
+    }
+}
+
+impl std::error::Error for Fault {}
+
+impl serde::ser::Error for Fault {
+    fn custom<T: fmt::Display>(cause: T) -> Fault {
+        Fault::new(format_args!("{cause}"))
+    }
+}
+
+impl serde::de::Error for Fault {
+    fn custom<T: fmt::Display>(cause: T) -> Fault {
+        Fault::new(format_args!("{cause}"))
     }
 }
 

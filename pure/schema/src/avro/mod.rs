@@ -1,21 +1,26 @@
-//! Avro: schemas as Confluent's Java client parses, prints and compares them, and their binary encoding as JSON.
+//! Avro: schemas as Confluent's Java client parses, prints and compares them, and their binary encoding as JSON or as
+//! Rust types.
 //!
 //! The `apache-avro` crate is only an oracle in the tests. Its parser copies a named type for each of its aliases and
 //! enclosing records, so that a schema within the limits takes gigabytes. It also refuses schemas that registries hold
 //! (invalid defaults, names beyond ASCII, `-` in a namespace), and drops properties that the stored text must keep. Its
-//! decoder needs that parser's schemas, builds every value in memory, and has its limits in process-wide settings.
+//! decoder needs that parser's schemas, builds every value in memory, and has its limits in process-wide settings. Its
+//! serde deserializer does not resolve schemas.
 
 mod binary;
 mod compatibility;
 mod decimal;
 mod decoder;
 mod defaults;
+mod deserializer;
 mod document;
 mod encoder;
 mod fault;
 mod model;
 mod parser;
 mod printer;
+mod resolution;
+mod serializer;
 mod temporal;
 #[cfg(test)]
 mod tests;
@@ -23,9 +28,13 @@ mod validator;
 
 use crate::frame::Payload;
 use crate::{Error, Import, Incompatibility};
+pub use deserializer::deserialize;
 use model::Kind;
 pub use model::Schema;
 use printer::Form;
+pub use resolution::Plan;
+pub use serializer::serialize;
+use std::borrow::Cow;
 
 impl Schema {
     pub fn parse_lenient(text: &str, imports: &[Import<'_>]) -> Result<Schema, Error> {
@@ -70,6 +79,16 @@ impl Schema {
             }
             None => Ok(encoder::encode(self, json)?),
         }
+    }
+
+    /// Restores the length that Confluent's serializers leave out if the schema is just `bytes`.
+    pub fn standard_encoding<'a>(&self, body: &'a [u8]) -> Cow<'a, [u8]> {
+        if !self.is_raw_bytes() {
+            return Cow::Borrowed(body);
+        }
+        let mut standard = Vec::new();
+        binary::write_bytes(body, &mut standard);
+        Cow::Owned(standard)
     }
 
     /// If the schema is a union, the name is that of the payload's branch.

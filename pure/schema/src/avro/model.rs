@@ -61,6 +61,16 @@ impl Type {
         Type { kind, named: None, logical: None, properties: Vec::new(), empty }
     }
 
+    pub const fn plain(primitive: Primitive) -> Type {
+        Type { kind: Kind::Primitive(primitive), named: None, logical: None, properties: Vec::new(), empty: None }
+    }
+
+    /// Whether a Rust type or variant has its name, with or without the namespace, and in any case.
+    pub fn is_called(&self, name: &str) -> bool {
+        name.eq_ignore_ascii_case(self.label())
+            || self.named.as_ref().is_some_and(|named| name.eq_ignore_ascii_case(named.name.simple()))
+    }
+
     /// The value of `type` in its definition.
     pub fn keyword(&self) -> &'static str {
         match &self.kind {

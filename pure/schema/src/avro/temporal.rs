@@ -74,11 +74,21 @@ impl Temporal {
         i64::try_from(nanoseconds / self.unit_ns()).ok().filter(|_| nanoseconds % self.unit_ns() == 0)
     }
 
+    /// Drops the digits after the seconds that the type cannot hold. Clocks have nanoseconds.
+    pub fn truncated(self, text: &str) -> String {
+        let (Temporal::Time(digits) | Temporal::Timestamp(digits) | Temporal::LocalTimestamp(digits)) = self else {
+            return text.to_owned();
+        };
+        let Some((whole, rest)) = text.split_once('.') else { return text.to_owned() };
+        let (fraction, offset) = rest.split_at(rest.bytes().take_while(u8::is_ascii_digit).count());
+        format!("{whole}.{fraction:.*}{offset}", usize::from(digits))
+    }
+
     pub fn example(self) -> String {
         self.text(0).expect("every type can hold the start of 1970")
     }
 
-    fn unit_ns(self) -> i128 {
+    pub fn unit_ns(self) -> i128 {
         match self {
             Temporal::Date => DAY_NS,
             Temporal::Time(digits) | Temporal::Timestamp(digits) | Temporal::LocalTimestamp(digits) => {

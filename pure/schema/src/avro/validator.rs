@@ -12,16 +12,13 @@ pub fn validate(schema: &Schema, body: &[u8]) -> Result<(), Fault> {
     if schema.is_raw_bytes() {
         return Ok(());
     }
-    let empty_values_left = EMPTY_VALUES_MAX.saturating_add(body.len());
-    let mut validator = Validator { schema, reader: Reader::new(body), empty_values_left };
+    let mut validator = Validator::new(schema, body);
     validator.value(schema.root, 0)?;
-    match validator.reader.remaining() {
-        0 => Ok(()),
-        bytes => Err(fault!("the payload has {bytes} bytes after its value")),
-    }
+    validator.finish()
 }
 
 /// The depth of what is inside a record, an array or a map.
+#[inline]
 pub fn descend(depth: usize) -> Result<usize, Fault> {
     if depth < PAYLOAD_DEPTH_MAX { Ok(depth + 1) } else { Err(too_deep()) }
 }
@@ -30,14 +27,31 @@ fn too_deep() -> Fault {
     fault!("the value is nested more than {PAYLOAD_DEPTH_MAX} levels deep")
 }
 
-struct Validator<'a> {
-    schema: &'a Schema,
-    reader: Reader<'a>,
+/// A position in a payload. Other readers skip values with it.
+pub struct Validator<'a> {
+    pub schema: &'a Schema,
+    pub reader: Reader<'a>,
     empty_values_left: usize,
 }
 
-impl Validator<'_> {
-    fn value(&mut self, id: TypeId, depth: usize) -> Result<(), Fault> {
+impl<'a> Validator<'a> {
+    pub fn new(schema: &'a Schema, body: &'a [u8]) -> Validator<'a> {
+        Validator { schema, reader: Reader::new(body), empty_values_left: EMPTY_VALUES_MAX.saturating_add(body.len()) }
+    }
+
+    /// For a valid payload, parts of which may be read several times.
+    pub fn without_limit(schema: &'a Schema, body: &'a [u8]) -> Validator<'a> {
+        Validator { empty_values_left: usize::MAX, ..Validator::new(schema, body) }
+    }
+
+    pub fn finish(&self) -> Result<(), Fault> {
+        match self.reader.remaining() {
+            0 => Ok(()),
+            bytes => Err(fault!("the payload has {bytes} bytes after its value")),
+        }
+    }
+
+    pub fn value(&mut self, id: TypeId, depth: usize) -> Result<(), Fault> {
         match &self.schema[id].kind {
             Kind::Primitive(Primitive::Null) => Ok(()),
             Kind::Primitive(Primitive::Boolean) => self.reader.boolean().map(drop),
@@ -95,7 +109,11 @@ impl Validator<'_> {
         if depth + extent.depth > PAYLOAD_DEPTH_MAX {
             return Err(too_deep());
         }
-        let left = self.empty_values_left.checked_sub(extent.values.saturating_mul(count));
+        self.count_empty(extent.values.saturating_mul(count))
+    }
+
+    pub fn count_empty(&mut self, values: usize) -> Result<(), Fault> {
+        let left = self.empty_values_left.checked_sub(values);
         self.empty_values_left =
             left.ok_or_else(|| fault!("the payload has more than {EMPTY_VALUES_MAX} values that take no bytes"))?;
         Ok(())

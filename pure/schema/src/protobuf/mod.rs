@@ -148,6 +148,18 @@ impl Schema {
         Ok(bytes)
     }
 
+    pub fn message_indexes(&self, name: &str) -> Result<Vec<u8>, Error> {
+        indexes::write(&self.model, Some(name)).map(|(_, indexes)| indexes)
+    }
+
+    pub fn message_body<'a>(&self, payload: Payload<'a>, name: &str) -> Result<&'a [u8], Error> {
+        let (message, body) = indexes::read(&self.model, payload)?;
+        if message.name != name && message.local_name != name {
+            return Err(Error(format!("expected the message type {name}, found {}", excerpt(&message.name, 200))));
+        }
+        Ok(body)
+    }
+
     pub fn record_name(&self, payload: Payload<'_>) -> Option<String> {
         indexes::read(&self.model, payload).ok().map(|(message, _)| message.name.clone())
     }

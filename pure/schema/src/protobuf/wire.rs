@@ -143,6 +143,7 @@ pub fn put_value(out: &mut Vec<u8>, value: Value<'_>) {
     out.extend(value.bytes);
 }
 
+#[inline]
 pub fn put_varint(out: &mut Vec<u8>, mut bits: u64) {
     while bits >= 0x80 {
         out.push(bits.to_le_bytes()[0] | 0x80);

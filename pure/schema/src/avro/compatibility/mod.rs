@@ -4,7 +4,7 @@
 mod report;
 
 use super::defaults::Defaults;
-use super::model::{Enum, Field, Kind, Named, Primitive, Record, Schema, TypeId};
+use super::model::{Enum, Field, Kind, Primitive, Record, Schema, Type, TypeId};
 use crate::Incompatibility;
 use crate::limits::INCOMPATIBILITIES_MAX;
 use std::collections::BTreeMap;
@@ -204,17 +204,10 @@ impl<'a> Checker<'a> {
         }
     }
 
-    /// The namespace may differ, except in an alias.
     fn has_matching_name(&mut self, pair: Pair) -> Result<bool, Abort<'a>> {
-        let named: [Option<&'a Named>; 2] =
-            [self.reader[pair.reader].named.as_deref(), self.writer[pair.writer].named.as_deref()];
-        self.spend(1 + named[0].map_or(0, |reader| reader.aliases.len() + reader.name.0.len() / 64))?;
-        Ok(match named {
-            [Some(reader), Some(writer)] => {
-                reader.name.simple() == writer.name.simple() || reader.aliases.contains(&writer.name)
-            }
-            [reader, writer] => reader.is_none() && writer.is_none(),
-        })
+        let (reader, writer) = (&self.reader[pair.reader], &self.writer[pair.writer]);
+        self.spend(1 + reader.named.as_ref().map_or(0, |reader| reader.aliases.len() + reader.name.0.len() / 64))?;
+        Ok(names_match(reader, writer))
     }
 
     fn spend(&mut self, steps: usize) -> Result<(), Abort<'a>> {
@@ -223,7 +216,17 @@ impl<'a> Checker<'a> {
     }
 }
 
-fn promotes(writer: Primitive, reader: Primitive) -> bool {
+/// The namespace may differ, except in an alias.
+pub fn names_match(reader: &Type, writer: &Type) -> bool {
+    match (&reader.named, &writer.named) {
+        (Some(reader), Some(writer)) => {
+            reader.name.simple() == writer.name.simple() || reader.aliases.contains(&writer.name)
+        }
+        (reader, writer) => reader.is_none() && writer.is_none(),
+    }
+}
+
+pub fn promotes(writer: Primitive, reader: Primitive) -> bool {
     use Primitive::{Bytes, Double, Float, Int, Long, String};
     writer == reader
         || matches!(

@@ -3,6 +3,7 @@ mod generator;
 mod limits;
 mod parsing;
 mod properties;
+mod typed;
 mod values;
 
 use super::Schema;

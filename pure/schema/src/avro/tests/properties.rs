@@ -4,9 +4,11 @@ use super::generator::{Body, Model, Shape, below, pick};
 use super::{Schema, parse};
 use crate::avro::binary::{write_bytes, write_count, write_long};
 use crate::avro::document::Json;
+use crate::avro::{Plan, deserialize};
 use crate::frame::Payload;
 use apache_avro::reader::datum::GenericDatumReader;
 use apache_avro::writer::datum::GenericDatumWriter;
+use serde::de::IgnoredAny;
 use serde_json::Value;
 use types::Rng;
 
@@ -158,4 +160,61 @@ fn damaged_json_is_read_as_serde_json_reads_it() {
         }
     }
     assert!((2000..18_000).contains(&valid), "{valid}");
+}
+
+#[test]
+fn a_compatible_reader_resolves_every_payload() {
+    let (mut changed, mut refused) = (0, 0);
+    for seed in 0..3000 {
+        let (mut rng, mut body) = (Rng::new(seed), Vec::new());
+        let mut model = Model::new(&mut rng);
+        let (Some(()), writer) = (write(&mut rng, &model, &model.root, 12, &mut body), parse(&model.text())) else {
+            continue;
+        };
+        assert_eq!(
+            Plan::new(&writer, &writer).and_then(|plan| plan.resolve(&writer, &body)).unwrap(),
+            body,
+            "seed {seed}"
+        );
+        model.mutate(&mut rng);
+        let Ok(reader) = Schema::parse(&model.text(), &[]) else { continue };
+        match Plan::new(&reader, &writer).and_then(|plan| plan.resolve(&writer, &body)) {
+            Ok(resolved) => {
+                changed += usize::from(resolved != body);
+                // Bytes that become a string need not be UTF-8.
+                let read = deserialize::<IgnoredAny>(&reader, &resolved).map_err(|fault| fault.to_string());
+                assert!(read.as_ref().err().is_none_or(|why| why.contains("UTF-8")), "seed {seed}: {read:?}");
+            }
+            Err(fault) => {
+                refused += 1;
+                let is_expected =
+                    !reader.incompatibilities(&writer).is_empty() || fault.to_string().contains("another unit");
+                assert!(is_expected, "seed {seed}: {fault}");
+            }
+        }
+    }
+    assert!(changed > 50 && refused > 50, "{changed} changed, {refused} refused");
+}
+
+#[test]
+fn only_a_valid_payload_is_deserialized() {
+    let (mut rng, mut accepted) = (Rng::new(1), 0);
+    for (text, mut body) in samples(3000) {
+        let schema = parse(&text);
+        for _ in 0..3 {
+            let is_valid = schema.validate(Payload::new(&body)).is_ok();
+            assert_eq!(deserialize::<IgnoredAny>(&schema, &body).is_ok(), is_valid, "{text} {body:?}");
+            if let Ok(value) = deserialize::<Value>(&schema, &body) {
+                accepted += 1;
+                // The size that a block states is not needed, and so not checked.
+                assert!(
+                    is_valid
+                        || schema.validate(Payload::new(&body)).is_err_and(|error| error.0.contains("a block states")),
+                    "{text} {value}"
+                );
+            }
+            damage(&mut rng, &mut body, &[0, 1, 2, 0x7f, 0x80, 0xff]);
+        }
+    }
+    assert!(accepted > 1000, "{accepted}");
 }
