@@ -5,6 +5,7 @@ use std::fmt::Display;
 use vltava_client::{NodeId, PartitionIndex, TopicPartition};
 
 pub use metadata::config::java_float;
+pub use vltava_client::text::shortened;
 
 /// A value that another client chose, such as a group id, on one line and without control characters.
 pub fn printable(text: &str) -> String {
@@ -78,11 +79,6 @@ pub fn task_ids(tasks: &BTreeMap<String, BTreeSet<PartitionIndex>>) -> Vec<Strin
 
 pub fn joined<T: Display>(items: impl IntoIterator<Item = T>, separator: &str) -> String {
     items.into_iter().map(|item| item.to_string()).collect::<Vec<_>>().join(separator)
-}
-
-/// The first `chars_max` characters, followed by `ellipsis` if there are more.
-pub fn shortened(text: &str, chars_max: usize, ellipsis: &str) -> String {
-    text.char_indices().nth(chars_max).map_or_else(|| text.to_owned(), |(end, _)| format!("{}{ellipsis}", &text[..end]))
 }
 
 /// The first few, and how many more there are.

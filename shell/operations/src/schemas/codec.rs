@@ -2,32 +2,19 @@
 //!
 //! A command keeps up to 40 MiB of parsed schemas.
 
-use super::cache::Cache;
-use super::client::RegistryClient;
-use super::error::Error;
-use super::model::{Definition, Version};
-use super::references::in_context_of;
-use schema::frame::{self, KEY_HEADER, SchemaId, VALUE_HEADER};
+use super::{CACHE_BYTES_MAX, Cache, Definition, ENTRY_BYTES, Error, RegistryClient, Version, in_context_of};
+use schema::frame::{self, SchemaId};
 use schema::{Format, Schema};
 use serde_json::Value;
 use std::cell::RefCell;
 use std::rc::Rc;
 use std::time::Duration;
 use tokio::time::Instant;
-use vltava_client::{Bytes, ConsumedRecord, ProducerRecord, Text};
+use vltava_client::serial::Part;
+use vltava_client::{ConsumedRecord, ProducerRecord};
 
-/// The estimated memory of the cached schemas and misses. It holds the largest schema that the limits allow.
-const CACHE_BYTES_MAX: usize = schema::limits::PARSED_BYTES_MAX + (8 << 20);
-/// The estimated memory of any entry.
-const ENTRY_BYTES: usize = 4096;
 /// How long a failed lookup is remembered. The schema may still be imported, or an ACL added.
 const MISS_LIFETIME: Duration = Duration::from_secs(30);
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Part {
-    Key,
-    Value,
-}
 
 /// A key or value as JSON.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -68,42 +55,6 @@ pub struct Encoder {
     id: SchemaId,
     schema: Rc<Schema>,
     has_rules: bool,
-}
-
-impl Part {
-    pub const ALL: [Part; 2] = [Part::Key, Part::Value];
-
-    /// `key` or `value`.
-    pub fn name(self) -> &'static str {
-        self.select("key", "value")
-    }
-
-    /// The header that may have the schema id.
-    pub fn header(self) -> &'static str {
-        self.select(KEY_HEADER, VALUE_HEADER)
-    }
-
-    /// The subject under Confluent's default naming strategy.
-    pub fn subject(self, topic: &str) -> String {
-        format!("{topic}-{}", self.name())
-    }
-
-    pub fn select<T>(self, key: T, value: T) -> T {
-        match self {
-            Part::Key => key,
-            Part::Value => value,
-        }
-    }
-
-    /// The schema id that this part of a record appears to have. It makes no request.
-    pub fn schema_id(self, record: &ConsumedRecord) -> Option<SchemaId> {
-        let data = self.select(&record.key, &record.value).as_deref()?;
-        frame::split(data, self.header_in(&record.headers)).ok().map(|(id, _)| id)
-    }
-
-    fn header_in(self, headers: &[(Text, Option<Bytes>)]) -> Option<&[u8]> {
-        headers.iter().rfind(|(name, _)| name.as_str() == self.header())?.1.as_deref()
-    }
 }
 
 impl Decoded {
@@ -169,9 +120,7 @@ impl Codec {
             }
         };
         if encoder.has_rules {
-            // Skipping a rule could store a field in the clear that should be encrypted.
-            let why = "has rules, which only Confluent's serializers execute: use one of those to write its records";
-            return Err(Error::Invalid(format!("schema {} {why}", encoder.id)));
+            return Err(Error::of_rules(encoder.id));
         }
         Ok(encoder)
     }
@@ -230,11 +179,7 @@ impl Encoder {
             let format = self.format().name();
             return Err(Error::Invalid(format!("schema {} is {format}, and only Protobuf has message types", self.id)));
         }
-        let body = self.schema.encode(json, message)?;
-        Ok(match self.id {
-            SchemaId::Id(id) => frame::join(id, &body),
-            SchemaId::Guid(guid) => [&[1][..], guid.as_bytes(), &body].concat(),
-        })
+        Ok(self.id.followed_by(&self.schema.encode(json, message)?))
     }
 
     /// Sets a part of a record, and removes its schema id header, which readers would prefer to the prefix.
@@ -245,8 +190,7 @@ impl Encoder {
         json: &str,
         message: Option<&str>,
     ) -> Result<(), Error> {
-        *part.select(&mut record.key, &mut record.value) = Some(self.encode(json, message)?.into());
-        record.headers.retain(|(name, _)| name.as_str() != part.header());
+        part.set(record, self.encode(json, message)?.into());
         Ok(())
     }
 }

@@ -1,6 +1,6 @@
 //! Lays a schema out in lines, and finds the lines in which two schemas differ.
 
-use super::model::Definition;
+use super::Definition;
 use schema::Format;
 use serde::de::IgnoredAny;
 use std::fmt::Write;

@@ -1,12 +1,9 @@
 //! Finds the registry of a Vltava cluster: at its default port next to a bootstrap server, or where the brokers' settings put it.
 
-use super::authorization::Authorization;
-use super::client::RegistryClient;
-use super::error::Error;
-use super::http::HttpTransport;
-use super::settings::{Properties, Settings, Url, parse_url};
+use super::{During, Error, HttpTransport, Properties, RegistryClient, Settings, parse_url};
 use crate::error::OperationError;
 use std::time::Duration;
+use vltava_client::http::Url;
 use vltava_client::{Client, ClusterDescription, ConfigEntry, ConfigResource, host_and_port, is_loopback, is_wildcard};
 
 /// The distance from a broker's client port to that of its registry.
@@ -105,8 +102,8 @@ impl Search<'_> {
 
     async fn probe(&mut self, url: Url) -> Result<Option<RegistryClient>, OperationError> {
         let Search { cluster_id, properties, timeout, ref mut problems, .. } = *self;
-        let (settings, is_withheld) = settings(&url, properties, timeout).map_err(OperationError::usage)?;
-        let anonymous = RegistryClient::new(HttpTransport::new(Settings { authorization: None, ..settings.clone() }));
+        let (settings, is_withheld) = Settings::of_cluster(&url, properties, timeout).map_err(OperationError::usage)?;
+        let anonymous = RegistryClient::new(HttpTransport::new(settings.without_authorization()));
         let client = RegistryClient::new(HttpTransport::new(settings));
         // Credentials go to a server of unknown identity only if it asks for them.
         let found = match anonymous.cluster_id().await {
@@ -135,16 +132,4 @@ impl Search<'_> {
 fn url(host: &str, port: u16, is_tls: bool) -> Option<Url> {
     let scheme = if is_tls { "https" } else { "http" };
     parse_url(&format!("{scheme}://{}", host_and_port(host, port))).ok().map(|(url, _)| url)
-}
-
-/// Also returns whether the cluster's password is withheld: unlike SCRAM, HTTP would show it to the network.
-pub(super) fn settings(url: &Url, properties: Properties<'_>, timeout: Duration) -> Result<(Settings, bool), String> {
-    let is_scram = properties.get("sasl.mechanism").is_some_and(|name| name.to_ascii_uppercase().starts_with("SCRAM"));
-    let (authorization, is_withheld) = match Authorization::of_registry(properties, None)? {
-        Some(own) => (Some(own), false),
-        None if is_scram && !url.is_tls && !is_loopback(&url.host) => (None, true),
-        None => (Authorization::of_cluster(properties)?, false),
-    };
-    let tls_prefix = properties.tls_prefix_or_cluster();
-    Ok((Settings::build(vec![url.clone()], properties, tls_prefix, authorization, timeout)?, is_withheld))
 }

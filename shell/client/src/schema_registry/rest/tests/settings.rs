@@ -1,5 +1,5 @@
 use super::super::authorization::Authorization;
-use super::super::settings::{Properties, Url};
+use super::super::settings::Url;
 use super::*;
 use base64ct::{Base64, Encoding};
 use proptest::prelude::*;
@@ -42,7 +42,7 @@ fn the_clusters_registry_gets_a_scram_password_only_over_tls_or_loopback() {
         ("http://broker", plain, ("bob:a b", false)),
     ] {
         let parsed = Url::parse(url).expect(url).0;
-        let (settings, is_withheld) = discovery::settings(&parsed, Properties(&properties), TIMEOUT).expect(url);
+        let (settings, is_withheld) = Settings::of_cluster(&parsed, Properties(&properties), TIMEOUT).expect(url);
         assert_eq!((sent(&settings).as_str(), is_withheld), expected, "{url}");
     }
 }

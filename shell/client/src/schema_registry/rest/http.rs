@@ -4,7 +4,7 @@ use super::authorization::{self, Authorization, Grant};
 use super::settings::{Settings, Url};
 use super::tls::Tls;
 use super::transport::{LocalFuture, Request, Response, Transport, TransportError};
-use crate::text::size;
+use crate::http::Connection;
 use hyper::Method;
 use hyper::header::{AUTHORIZATION, HeaderValue};
 use serde_json::Value;
@@ -13,7 +13,6 @@ use std::io::ErrorKind;
 use std::time::Duration;
 use tokio::net::TcpStream;
 use tokio::time::{Instant, sleep, timeout};
-use vltava_client::http::Connection;
 
 /// Enough for the names of several hundred thousand subjects.
 const RESPONSE_BYTES_MAX: usize = 32 << 20;
@@ -144,7 +143,7 @@ impl HttpTransport {
         let response = response.map_err(|_| format!("no response within {} ms", limit.as_millis()))?;
         response.map_err(|error| match error.kind() {
             ErrorKind::FileTooLarge => TransportError {
-                why: format!("the response is larger than {}", size(RESPONSE_BYTES_MAX as u64)),
+                why: format!("the response is larger than {} MiB", RESPONSE_BYTES_MAX >> 20),
                 is_too_large: true,
             },
             ErrorKind::InvalidData if !url.is_tls => {

@@ -1,13 +1,13 @@
 //! The credentials for a registry: its own from Confluent's client properties, or the cluster's from `sasl.*`.
 
 use super::settings::{Properties, Url, parse_url};
+use crate::http::{Request, token_request};
+use crate::sources::{JaasFile, SystemProperties};
+use crate::stores::Jaas;
 use base64ct::{Base64, Encoding};
 use hyper::header::HeaderValue;
 use std::collections::BTreeMap;
 use std::io::Read;
-use vltava_client::http::{Request, token_request};
-use vltava_client::sources::{JaasFile, SystemProperties};
-use vltava_client::stores::Jaas;
 
 const TOKEN_BYTES_MAX: u64 = 1 << 20;
 const BASIC_SOURCE: &str = "basic.auth.credentials.source";

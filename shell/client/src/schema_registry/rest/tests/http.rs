@@ -109,7 +109,7 @@ async fn what_is_not_a_registrys_response_is_an_error_of_the_registry() {
         (r#"404 {"error_code":404,"message":"Not Found"}"#, "", "check the URL"),
         ("401 hush", "", "check basic.auth.user.info"),
         ("200 <html>hush", "", "not JSON"),
-        (&huge, "", "larger than 32.0 MiB"),
+        (&huge, "", "larger than 32 MiB"),
         (HANG, "http.read.timeout.ms=50", "no response within 50 ms"),
     ] {
         let url = Server::start(&[response]).await.url.replace("//", "//bob:hush@");

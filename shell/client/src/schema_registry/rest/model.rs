@@ -49,6 +49,7 @@ pub struct SubjectVersion {
 pub struct Found {
     /// A subject that has it. Older registries name none.
     pub subject: Option<String>,
+    pub guid: Option<String>,
     #[serde(flatten)]
     pub definition: Definition,
     #[serde(rename = "ruleSet", default, deserialize_with = "has_rules")]
@@ -94,6 +95,12 @@ impl Definition {
             body["references"] = json!(self.references);
         }
         body
+    }
+}
+
+impl From<SubjectVersion> for Found {
+    fn from(SubjectVersion { subject, guid, definition, has_rules, .. }: SubjectVersion) -> Found {
+        Found { subject: Some(subject), guid, definition, has_rules }
     }
 }
 

@@ -2,6 +2,11 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
+/// The estimated memory of the cached schemas and misses. It holds the largest schema that the limits allow.
+pub const CACHE_BYTES_MAX: usize = schema::limits::PARSED_BYTES_MAX + (8 << 20);
+/// The estimated memory of any entry.
+pub const ENTRY_BYTES: usize = 4096;
+
 pub struct Cache<K, V> {
     entries: BTreeMap<K, (V, usize)>,
     /// The keys, oldest first.

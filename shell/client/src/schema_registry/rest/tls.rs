@@ -1,13 +1,13 @@
 //! The TLS configuration for a registry, from the `ssl.*` client properties.
 
 use super::settings::Properties;
+use crate::stores::{Kind, Options, Secret, Store, explain, suites, versions};
 use std::sync::Arc;
 use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 use tokio_rustls::rustls::pki_types::ServerName;
 use tokio_rustls::rustls::{self, ClientConfig};
-use vltava_client::stores::{Kind, Options, Secret, Store, explain, suites, versions};
 
 pub const NAMES: [&str; 13] = [
     "ssl.truststore.location",

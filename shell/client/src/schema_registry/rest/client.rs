@@ -3,6 +3,7 @@
 use super::error::Error;
 use super::model::{Definition, Found, Setting, SubjectVersion, Verdict, Version, VersionName};
 use super::transport::{Response, Transport};
+use crate::Bytes;
 use hyper::Method;
 use hyper::header::{ACCEPT, CONTENT_TYPE};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
@@ -11,7 +12,6 @@ use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use std::rc::Rc;
-use vltava_client::Bytes;
 
 const MEDIA_TYPE: &str = "application/vnd.schemaregistry.v1+json";
 /// The characters of an error message that are kept. A registry may quote whole schemas.

@@ -1,3 +1,5 @@
+//! The codec against canned responses.
+
 use super::*;
 use serde_json::{Value, json};
 use std::cell::RefCell;

@@ -1,7 +1,7 @@
 //! How requests reach a registry.
 
+pub use crate::http::{Request, Response};
 use std::pin::Pin;
-pub use vltava_client::http::{Request, Response};
 
 pub type LocalFuture<'a, T> = Pin<Box<dyn Future<Output = T> + 'a>>;
 

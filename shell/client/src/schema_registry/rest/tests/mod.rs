@@ -1,6 +1,5 @@
-//! Tests against canned responses, from a fake transport or a server on loopback.
+//! Tests against canned responses, from a server on loopback.
 
-mod codec;
 mod http;
 mod settings;
 

@@ -2,13 +2,13 @@
 
 use super::authorization::Authorization;
 use super::tls::{self, Tls};
-use crate::error::nearest;
+pub(super) use crate::http::Url;
+use crate::is_loopback;
+use crate::sources::{is_setting_name, misspelling_of};
 use hyper::header::{HeaderMap, HeaderName, HeaderValue};
 use percent_encoding::percent_decode_str;
 use std::fmt;
 use std::time::Duration;
-pub(super) use vltava_client::http::Url;
-use vltava_client::sources::is_setting_name;
 
 pub const URL_PROPERTY: &str = "schema.registry.url";
 const PREFIX: &str = "schema.registry.";
@@ -53,7 +53,7 @@ pub struct Settings {
 
 /// Client properties, of which the last with a name counts.
 #[derive(Clone, Copy)]
-pub(super) struct Properties<'a>(pub &'a [(String, String)]);
+pub struct Properties<'a>(pub &'a [(String, String)]);
 
 impl Settings {
     /// For the comma-separated `urls`, or else those of `schema.registry.url`; `None` without either. `properties` may
@@ -80,8 +80,23 @@ impl Settings {
         Settings::build(urls, properties, PREFIX, authorization, timeout).map(Some)
     }
 
+    /// For the registry of the cluster that `properties` are for, with the Kafka client's TLS and SASL properties unless
+    /// those for a registry replace them. Also returns whether the cluster's password is withheld: unlike SCRAM, HTTP would
+    /// show it to the network.
+    pub fn of_cluster(url: &Url, properties: Properties<'_>, timeout: Duration) -> Result<(Settings, bool), String> {
+        let is_scram =
+            properties.get("sasl.mechanism").is_some_and(|name| name.to_ascii_uppercase().starts_with("SCRAM"));
+        let (authorization, is_withheld) = match Authorization::of_registry(properties, None)? {
+            Some(own) => (Some(own), false),
+            None if is_scram && !url.is_tls && !is_loopback(&url.host) => (None, true),
+            None => (Authorization::of_cluster(properties)?, false),
+        };
+        let tls_prefix = if properties.has_registry_tls() { PREFIX } else { "" };
+        Ok((Settings::build(vec![url.clone()], properties, tls_prefix, authorization, timeout)?, is_withheld))
+    }
+
     /// `tls_prefix` chooses between the registry's `ssl.*` properties and the Kafka client's.
-    pub(super) fn build(
+    fn build(
         urls: Vec<Url>,
         properties: Properties<'_>,
         tls_prefix: &'static str,
@@ -114,6 +129,11 @@ impl Settings {
         Ok(Settings { urls, tls, authorization, token_tls, headers, connect_timeout, read_timeout })
     }
 
+    #[must_use]
+    pub fn without_authorization(&self) -> Settings {
+        Settings { authorization: None, ..self.clone() }
+    }
+
     /// Whether requests have a password or a token.
     pub fn has_authorization(&self) -> bool {
         self.authorization.is_some()
@@ -132,7 +152,7 @@ impl fmt::Debug for Settings {
 }
 
 /// Also returns its `USER:PASSWORD`. An error does not quote the text, which may have a password.
-pub(super) fn parse_url(text: &str) -> Result<(Url, Option<String>), String> {
+pub fn parse_url(text: &str) -> Result<(Url, Option<String>), String> {
     // An unencoded `/`, `?` or `#` in a password ends the authority early.
     let parsed = Url::parse(text).filter(|(url, _)| !url.target.contains('@') && !text.contains('#'));
     let (url, user_info) = parsed.ok_or("expected http[s]://HOST[:PORT][/PATH], with any password percent-encoded")?;
@@ -157,11 +177,6 @@ impl<'a> Properties<'a> {
         self.0.iter().any(|(name, _)| name.starts_with("schema.registry.ssl."))
     }
 
-    /// The prefix for `Settings::build` that selects the registry's TLS properties if there are any.
-    pub fn tls_prefix_or_cluster(self) -> &'static str {
-        if self.has_registry_tls() { PREFIX } else { "" }
-    }
-
     fn check_names(self) -> Result<(), String> {
         let prefixed = NAMES.iter().chain(&tls::NAMES).chain(&["url"]).map(|name| format!("{PREFIX}{name}"));
         let known: Vec<String> = prefixed.chain(NAMES.map(str::to_owned)).collect();
@@ -171,7 +186,7 @@ impl<'a> Properties<'a> {
         };
         // Without a separator, the name runs on into its value.
         let shown = if is_setting_name(unknown) { unknown } else { "(not shown, because it may be part of a secret)" };
-        Err(match nearest(unknown, known.iter().map(String::as_str)) {
+        Err(match misspelling_of(unknown, known.iter().map(String::as_str)) {
             Some(suggestion) => format!("unsupported schema registry property {shown}: did you mean {suggestion}?"),
             None => format!("unsupported schema registry property {shown}: remove it"),
         })
