@@ -25,6 +25,8 @@ pub enum Error {
     BadOption(String),
     /// A key or value could not be serialized or deserialized.
     Serialization(String),
+    /// The schema registry is unreachable or has refused a request. The record is not at fault, so do not skip it.
+    SchemaRegistry(String),
     /// A transactional operation failed. Its [`ErrorGroup`] says how to recover.
     Transaction(TransactionError),
     /// The client was closed.
@@ -67,6 +69,7 @@ impl Error {
             Error::BadAddress(_)
             | Error::BadOption(_)
             | Error::Serialization(_)
+            | Error::SchemaRegistry(_)
             | Error::Unreachable { .. }
             | Error::Authentication(_)
             | Error::TimedOut { .. }
@@ -142,6 +145,7 @@ impl fmt::Display for Error {
             Error::BadOption(problem) | Error::Serialization(problem) | Error::Authentication(problem) => {
                 f.write_str(problem)
             }
+            Error::SchemaRegistry(problem) => f.write_str(problem),
             Error::Closed => f.write_str("the client is closed"),
             Error::BadPattern(why) => write!(f, "invalid topic pattern {why}"),
             Error::NotAssigned { partition: (topic, partition) } => {

@@ -53,6 +53,8 @@ mod options;
 mod panics;
 mod partitioners;
 mod producer;
+#[cfg(feature = "schema-registry")]
+pub mod schema_registry;
 mod security;
 pub mod serial;
 mod share_consumer;

@@ -17,3 +17,9 @@ pub fn escape_controls(text: &str, except: &[char]) -> String {
     }
     escaped
 }
+
+/// The first `chars_max` characters, followed by `ellipsis` if there are more.
+#[must_use]
+pub fn shortened(text: &str, chars_max: usize, ellipsis: &str) -> String {
+    text.char_indices().nth(chars_max).map_or_else(|| text.to_owned(), |(end, _)| format!("{}{ellipsis}", &text[..end]))
+}

@@ -14,6 +14,7 @@ mod named_partitioners;
 mod partition_streams;
 mod processing;
 mod producing;
+mod schemas;
 mod secured;
 mod security;
 mod sharing;

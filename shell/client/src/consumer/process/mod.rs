@@ -5,6 +5,7 @@ mod backlog;
 mod options;
 mod scheduler;
 mod tasks;
+mod typed;
 
 pub use options::{FailedRecord, FailureAction, ProcessError, ProcessOptions};
 
