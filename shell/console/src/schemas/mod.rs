@@ -8,7 +8,7 @@ pub use transport::{Route, authorization};
 
 use crate::call::Call;
 use crate::error::ApiError;
-use operations::schemas::{Error, RegistryClient};
+use operations::schemas::{During, Error, RegistryClient};
 
 /// A client that acts for the user of this call.
 pub fn client(call: &Call) -> Result<RegistryClient, ApiError> {

@@ -3,7 +3,7 @@
 use clap::{Args, ValueEnum};
 use operations::json_field::JsonField;
 use operations::record_json;
-use operations::schemas::{Codec, Decoded, Error, Part};
+use operations::schemas::{Codec, Decoded, During, Error, Part};
 use serde_json::Value;
 use std::io::Write;
 use terminal::error::CliError;

@@ -2,7 +2,7 @@
 
 use super::line::{Json, LineParser};
 use clap::{ArgGroup, Args};
-use operations::schemas::{Codec, Encoder, Error, Format, Part, SchemaChoice, SchemaId};
+use operations::schemas::{Codec, During, Encoder, Error, Format, Part, SchemaChoice, SchemaId};
 use serde_json::Value;
 use serde_json::value::RawValue;
 use std::collections::BTreeMap;

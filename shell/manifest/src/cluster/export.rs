@@ -7,7 +7,7 @@ use crate::model::{
 };
 use crate::selection::{Section, Selector};
 use metadata::default_replication::{GROWING, STATUS};
-use operations::schemas::{Error, RegistryClient, SubjectVersion, Version};
+use operations::schemas::{During, Error, RegistryClient, SubjectVersion, Version};
 use std::collections::{BTreeMap, BTreeSet};
 use vltava_client::{ConfigEntry, ErrorCode, Text};
 

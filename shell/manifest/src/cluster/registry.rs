@@ -6,7 +6,7 @@ use crate::plan::{Action, Change, Options, Plan};
 use crate::selection::Section;
 use crate::snapshot::{Snapshot, SubjectState};
 use operations::error::OperationError;
-use operations::schemas::{Definition, Error, RegistryClient, Setting, in_context_of};
+use operations::schemas::{Definition, During, Error, RegistryClient, Setting, in_context_of};
 use std::collections::BTreeSet;
 use vltava_client::{NodeId, Text};
 

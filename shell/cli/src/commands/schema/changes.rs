@@ -3,7 +3,7 @@
 use super::file::FileOptions;
 use super::{Context, version};
 use clap::Args;
-use operations::schemas::{Error, Verdict, Version};
+use operations::schemas::{During, Error, Verdict, Version};
 use serde_json::json;
 use std::path::PathBuf;
 use terminal::error::{CliError, Kind};

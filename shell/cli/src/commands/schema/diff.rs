@@ -5,7 +5,7 @@ use super::listing::read;
 use super::{Context, version};
 use clap::Args;
 use operations::schemas::diff::{self, Change, Line};
-use operations::schemas::{Definition, Version};
+use operations::schemas::{Definition, During, Version};
 use serde_json::{Value, json};
 use std::path::{Path, PathBuf};
 use terminal::error::CliError;

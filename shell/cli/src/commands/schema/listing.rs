@@ -3,7 +3,7 @@
 use super::{Context, version};
 use clap::Args;
 use operations::schemas::diff::pretty;
-use operations::schemas::{Definition, Error, SchemaId, SubjectVersion, Version};
+use operations::schemas::{Definition, During, Error, SchemaId, SubjectVersion, Version};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use terminal::error::CliError;

@@ -7,7 +7,7 @@ mod listing;
 mod settings;
 
 use clap::{Args, Subcommand};
-use operations::schemas::{Error, RegistryClient, Version};
+use operations::schemas::{During, Error, RegistryClient, Version};
 use serde_json::Value;
 use terminal::error::{CliError, nearest};
 use terminal::output::print;

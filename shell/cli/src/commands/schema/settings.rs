@@ -2,7 +2,7 @@
 
 use super::Context;
 use clap::Args;
-use operations::schemas::{COMPATIBILITY_LEVELS, Error, MODES, Setting};
+use operations::schemas::{COMPATIBILITY_LEVELS, During, Error, MODES, Setting};
 use serde_json::json;
 use terminal::error::CliError;
 
