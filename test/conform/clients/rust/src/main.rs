@@ -1,4 +1,4 @@
-//! The Rust example of docs/schemas.md, and a program that produces, evolves its schema and consumes.
+//! A program that produces, evolves its schema and consumes, with the crate `schema_registry_converter`.
 
 use apache_avro::{Schema, from_value};
 use schema_registry_converter::async_impl::avro::{AvroDecoder, AvroEncoder};

@@ -36,9 +36,22 @@ impl CaseRunner {
         CaseRunner { nodes, directory, urls }
     }
 
+    pub fn bootstrap(&self) -> String {
+        self.nodes.bootstrap()
+    }
+
+    /// The URLs of the registries, separated by commas.
+    pub fn urls(&self) -> &str {
+        &self.urls
+    }
+
     /// Creates a topic and runs a case on it. The error has the case's output.
-    pub fn run(&self, topic: &str, mut case: Command) -> Result<(), String> {
+    pub fn run(&self, topic: &str, case: Command) -> Result<(), String> {
         self.create_topic(topic);
+        self.run_on_existing(topic, case)
+    }
+
+    pub fn run_on_existing(&self, topic: &str, mut case: Command) -> Result<(), String> {
         case.env("BOOTSTRAP", self.nodes.bootstrap()).env("REGISTRIES", &self.urls).env("TOPIC", topic);
         // Most HTTP clients would send even loopback requests to the environment's proxy.
         case.env("no_proxy", "127.0.0.1").env("NO_PROXY", "127.0.0.1").env("PYTHONDONTWRITEBYTECODE", "1");
@@ -50,7 +63,7 @@ impl CaseRunner {
         }
     }
 
-    fn create_topic(&self, name: &str) {
+    pub fn create_topic(&self, name: &str) {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
         let client = runtime.block_on(Client::connect(&self.nodes.bootstrap())).expect("the cluster is reachable");
         let is_complete = || runtime.block_on(client.overview()).is_ok_and(|overview| overview.brokers.len() == 3);
