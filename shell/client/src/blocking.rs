@@ -15,9 +15,11 @@
 //! # }
 //! ```
 
+use crate::consumer::ListenerResult;
 use crate::{
     ConsumerConfig, ConsumerRecords, DeliveryError, DeliveryFuture, Error, GroupMetadata, Offset, OffsetAndMetadata,
-    Partition, ProducerConfig, ProducerRecord, RebalanceListener, RecordMetadata, Text, Timestamp, TopicPartition,
+    Partition, ProducerConfig, ProducerRecord, Rebalance, RebalanceFn, RebalanceListener, RecordMetadata, Text,
+    Timestamp, TopicPartition,
 };
 use std::collections::BTreeMap;
 use std::pin::pin;
@@ -125,6 +127,19 @@ impl Consumer {
     pub fn new(config: ConsumerConfig) -> Result<Consumer, Error> {
         crate::Consumer::new(config).map(Consumer)
     }
+
+    /// Blocks on [`crate::Consumer::on_rebalance`].
+    pub fn on_rebalance<F>(&self, listener: F)
+    where
+        F: AsyncFn(&crate::Consumer, Rebalance) -> ListenerResult
+            + for<'a> RebalanceFn<'a>
+            + Clone
+            + Send
+            + Sync
+            + 'static,
+    {
+        wait(self.0.on_rebalance(listener));
+    }
 }
 
 impl From<crate::Consumer> for Consumer {
@@ -146,6 +161,10 @@ blocking!(Consumer {
     fn commit_sync(self: &Self) -> Result<(), Error>;
     fn commit(self: &Self, offsets: Offsets<impl Into<OffsetAndMetadata> + Clone>) -> Result<(), Error>;
     fn committed(self: &Self, partitions: impl IntoIterator<Item = TopicPartition>) -> Result<Offsets, Error>;
+    fn committed_with_metadata(
+        self: &Self,
+        partitions: impl IntoIterator<Item = TopicPartition>
+    ) -> Result<Offsets<OffsetAndMetadata>, Error>;
     fn seek(self: &Self, partition: TopicPartition, to: impl Into<OffsetAndMetadata>) -> Result<(), Error>;
     fn seek_to_beginning(self: &Self, partitions: impl IntoIterator<Item = TopicPartition>) -> Result<(), Error>;
     fn seek_to_end(self: &Self, partitions: impl IntoIterator<Item = TopicPartition>) -> Result<(), Error>;
@@ -153,6 +172,6 @@ blocking!(Consumer {
     fn offsets_for_times(self: &Self, times: BTreeMap<TopicPartition, Timestamp>) -> Result<Offsets<Option<Offset>>, Error>;
     fn beginning_offsets(self: &Self, partitions: Vec<TopicPartition>) -> Result<Offsets, Error>;
     fn end_offsets(self: &Self, partitions: Vec<TopicPartition>) -> Result<Offsets, Error>;
-    fn close(self: Self);
-    fn close_within(self: Self, timeout: Duration) -> bool;
+    fn close(self: Self) -> Result<(), Error>;
+    fn close_within(self: Self, timeout: Duration) -> Result<(), Error>;
 });

@@ -29,6 +29,8 @@ pub enum Error {
     SchemaRegistry(String),
     /// A transactional operation failed. Its [`ErrorGroup`] says how to recover.
     Transaction(TransactionError),
+    /// The rebalance listener has failed with this message.
+    Listener(String),
     /// The client was closed.
     Closed,
     /// The subscription pattern is not a valid regular expression.
@@ -75,6 +77,7 @@ impl Error {
             | Error::TimedOut { .. }
             | Error::Disconnected { .. }
             | Error::Unsupported
+            | Error::Listener(_)
             | Error::Closed
             | Error::BadPattern(_)
             | Error::NotAssigned { .. }
@@ -146,6 +149,7 @@ impl fmt::Display for Error {
                 f.write_str(problem)
             }
             Error::SchemaRegistry(problem) => f.write_str(problem),
+            Error::Listener(why) => write!(f, "the rebalance listener failed: {why}"),
             Error::Closed => f.write_str("the client is closed"),
             Error::BadPattern(why) => write!(f, "invalid topic pattern {why}"),
             Error::NotAssigned { partition: (topic, partition) } => {

@@ -8,15 +8,14 @@ use client::{AutoOffsetReset, Now, Offset, OffsetAndMetadata, Position, Timestam
 use std::collections::{BTreeMap, BTreeSet};
 
 impl Consumer {
-    /// Sets the position of an assigned partition.
+    /// Sets the position of an assigned partition. A seek into the last poll's records, or into those that are already
+    /// fetched, needs no new fetch.
     ///
     /// # Errors
     /// [`Error::NotAssigned`] if the partition is not assigned. The other seek methods, `pause` and `resume` fail
     /// likewise.
     pub async fn seek(&self, partition: TopicPartition, to: impl Into<OffsetAndMetadata>) -> Result<(), Error> {
-        let OffsetAndMetadata { offset, leader_epoch, .. } = to.into();
-        let position = Position { offset, epoch: leader_epoch.unwrap_or(client::LeaderEpoch::NONE) };
-        self.seek_to([partition], Ok(position))
+        self.seek_to([partition], Ok(Position::from(&to.into())))
     }
 
     /// Seeks to the log start offset of each partition.
@@ -46,10 +45,12 @@ impl Consumer {
         partitions: impl IntoIterator<Item = TopicPartition>,
         to: Result<Position, AutoOffsetReset>,
     ) -> Result<(), Error> {
-        self.each(partitions, |state, now, partition| {
+        let moved = self.each(partitions, |state, now, partition| {
             state.on_seek(partition);
             state.engine.seek(now, partition, to)
-        })
+        });
+        self.wakeup.notify_waiters();
+        moved
     }
 
     /// Stops returning records from these partitions. They stay assigned.
@@ -77,9 +78,9 @@ impl Consumer {
         Ok(())
     }
 
-    /// Returns the assigned partitions, except those whose committed offset is still being fetched.
+    /// Returns the assigned partitions, including those whose position is not known yet.
     pub fn assignment(&self) -> Result<BTreeSet<TopicPartition>, Error> {
-        self.shared.with(|state, _| state.engine.assigned().map(|(partition, _)| partition.clone()).collect())
+        self.shared.with(|state, _| state.engine.owned())
     }
 
     /// Returns the paused partitions.
@@ -145,8 +146,17 @@ impl Consumer {
         &self,
         partitions: impl IntoIterator<Item = TopicPartition>,
     ) -> Result<BTreeMap<TopicPartition, Offset>, Error> {
+        let commits = self.committed_with_metadata(partitions).await?;
+        Ok(commits.into_iter().map(|(partition, commit)| (partition, commit.offset)).collect())
+    }
+
+    /// Like [`Consumer::committed`], with the leader epoch and the metadata of each commit.
+    pub async fn committed_with_metadata(
+        &self,
+        partitions: impl IntoIterator<Item = TopicPartition>,
+    ) -> Result<BTreeMap<TopicPartition, OffsetAndMetadata>, Error> {
         self.check_group()?;
-        let mut all = self.client.committed_offsets_of(self.group.clone().unwrap_or_default(), true).await?;
+        let mut all = self.client.commits_of(self.group.clone().unwrap_or_default(), true).await?;
         Ok(partitions.into_iter().filter_map(|partition| all.remove_entry(&partition)).collect())
     }
 }

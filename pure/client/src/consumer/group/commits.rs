@@ -64,12 +64,9 @@ impl Group {
     /// Restarts the interval, and returns the processed offsets if there are any to commit.
     pub(super) fn prepare_auto_commit(&mut self, now: Instant, fetcher: &Fetcher) -> Option<Commit> {
         self.next_auto_commit = now.plus_ms(self.options.auto_commit_ms?);
-        let positions = fetcher.processed().into_iter();
+        let mut offsets = fetcher.processed_with_metadata();
         let is_owned = |partition: &TopicPartition| self.is_manual || self.owned.contains(partition);
-        let owned =
-            positions.filter(|(partition, _)| is_owned(partition) && !self.awaiting_offsets.contains(partition));
-        let offsets: BTreeMap<TopicPartition, OffsetAndMetadata> =
-            owned.map(|(partition, offset)| (partition, offset.into())).collect();
+        offsets.retain(|partition, _| is_owned(partition) && !self.awaiting_offsets.contains(partition));
         let may_commit = !offsets.is_empty() && (self.is_manual || self.generation >= 0);
         may_commit.then(|| Commit { number: None, offsets, retried_since: None, overtaken: BTreeSet::new() })
     }
@@ -118,11 +115,12 @@ impl Group {
     ) -> ErrorCode {
         let by_id = |id| context.cluster.topic_by_id(id).map(|known| known.name.clone());
         let (found, code) = offsets::read_committed_offsets(response, by_id);
-        for (partition, position) in found {
-            let position = Some(position).filter(|position| position.offset >= Offset::ZERO);
+        for (partition, commit) in found {
+            let position = Some(Position::from(&commit)).filter(|position| position.offset >= Offset::ZERO);
             if !self.start(fetcher, &partition, position) {
                 continue;
             }
+            fetcher.store_metadata(&partition, commit.offset, commit.metadata);
             let committed = position.map(|position| position.offset);
             context.events.push_back(ConsumerEvent::Found { partition: partition.clone(), committed, asked_at });
             if let Some(Position { epoch, .. }) = position {
@@ -152,7 +150,8 @@ impl Group {
         // After the rebalance timeout, the group has gone on without this member.
         let since = commit.retried_since.unwrap_or(context.now.at);
         let is_in_time = context.now.at.ms_since(since) < self.options.poll_interval_max_ms;
-        if is_last && is_retriable && is_in_time && self.held.len() < HELD_COMMITS_MAX {
+        let has_lost = self.has_subscribed && self.generation < 0;
+        if is_last && is_retriable && is_in_time && !has_lost && self.held.len() < HELD_COMMITS_MAX {
             let until = context.now.at.plus_ms(context.cluster.options.request_timeout_ms);
             self.held.push((Commit { retried_since: Some(since), ..commit }, until));
             self.back_off(context);

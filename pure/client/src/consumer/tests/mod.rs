@@ -48,7 +48,9 @@ const ENDS: Ends = Ends {
 
 /// Reads everything, `room` records at a time. Returns their offsets, with a bar after each read.
 fn read(bytes: Bytes, aborted: Option<Vec<(Offset, ProducerId)>>, from: i64, room: usize) -> String {
-    let Some(mut buffer) = Buffer::new(bytes, aborted, true, ENDS) else { return "nothing whole".to_owned() };
+    let Some(mut buffer) = Buffer::new(bytes, Offset(from), aborted, true, ENDS) else {
+        return "nothing whole".to_owned();
+    };
     let mut position = Position::from(Offset(from));
     let mut shown = Vec::new();
     loop {
@@ -451,6 +453,7 @@ impl Fake {
                 false => ErrorCode::OFFSET_OUT_OF_RANGE,
             },
             high_watermark: self.log.end,
+            last_stable_offset: self.log.end,
             records: Some(Records::Bytes(records.collect())),
             ..Default::default()
         }
@@ -897,6 +900,7 @@ fn manually_assigned_partitions_are_auto_committed() {
     fake.log = 0..7;
     fake.pass(100);
     assert_eq!(fake.poll(), [5, 6]);
+    fake.engine.mark_processed();
     fake.engine.close(fake.now());
     fake.pass(100);
     assert_eq!(fake.group_requests(), "OffsetCommit of 7");
