@@ -7,6 +7,7 @@ use super::fault::{Excerpt, Fault, fault};
 use super::model::{Field, Kind, Logical, Primitive, Record, Schema, Type};
 use super::validator::descend;
 use crate::frame::parse_uuid;
+use crate::limits::DECODED_BYTES_MAX;
 use serde::ser::{self, Serialize};
 use std::collections::BTreeMap;
 use std::fmt::Display;
@@ -118,6 +119,9 @@ impl<'a> Serializer<'a> {
                     count.ok_or_else(|| invalid(&format_args!("text like \"{}\"", temporal.example())))?,
                     self.out,
                 );
+            }
+            (&Kind::Fixed(size), _) if size > DECODED_BYTES_MAX => {
+                return Err(fault!("the fixed has more than {DECODED_BYTES_MAX} bytes"));
             }
             (&Kind::Fixed(size), Some(Logical::Decimal(decimal))) => {
                 self.out.extend(decimal::widen(&decimal.bytes(text)?, size));
