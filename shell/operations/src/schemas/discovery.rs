@@ -133,3 +133,41 @@ fn url(host: &str, port: u16, is_tls: bool) -> Option<Url> {
     let scheme = if is_tls { "https" } else { "http" };
     parse_url(&format!("{scheme}://{}", host_and_port(host, port))).ok().map(|(url, _)| url)
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::sync::mpsc::{Receiver, channel};
+    use tokio::io::{AsyncReadExt, AsyncWriteExt};
+
+    /// The registry of `cluster`, which returns these statuses in turn. Returns its port and its requests.
+    async fn registry(cluster: &str, statuses: [u16; 2]) -> (u16, Receiver<String>) {
+        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.expect("a free port");
+        let (port, (requests, received)) = (listener.local_addr().expect("it is bound").port(), channel());
+        let body = format!(r#"{{"scope":{{"clusters":{{"kafka-cluster":"{cluster}"}}}}}}"#);
+        tokio::spawn(async move {
+            for status in statuses {
+                let (mut stream, mut buffer) = (listener.accept().await.expect("a connection").0, [0; 4096]);
+                let size = stream.read(&mut buffer).await.expect("a request");
+                let _ = requests.send(String::from_utf8_lossy(&buffer[..size]).into_owned());
+                let response = format!("HTTP/1.1 {status} -\r\ncontent-length: {}\r\n\r\n{body}", body.len());
+                let _ = stream.write_all(response.as_bytes()).await;
+            }
+        });
+        (port, received)
+    }
+
+    #[tokio::test]
+    async fn another_clusters_registry_is_not_used_and_gets_no_credentials() {
+        let (other, own) = (registry("b", [200, 200]).await, registry("a", [401, 200]).await);
+        let bootstrap = [other.0, own.0].map(|port| ("127.0.0.1".to_owned(), port - PORT_OFFSET));
+        let sasl = [("sasl.mechanism", "PLAIN"), ("sasl.username", "a"), ("sasl.password", "b")];
+        let (sasl, timeout) = (sasl.map(|(name, value)| (name.to_owned(), value.to_owned())), Duration::from_secs(30));
+        let found = discover(&bootstrap, "a", &sasl, timeout).await;
+        assert_eq!(found.map(|registry| registry.name()).ok(), Some(format!("http://127.0.0.1:{}", own.0)));
+        assert!(own.1.try_iter().nth(1).is_some_and(|request| request.contains("Basic YTpi")));
+        assert!(other.1.try_recv().is_ok_and(|request| !request.contains("authorization")));
+        let error = discover(&bootstrap[..1], "a", &sasl, timeout).await.err().expect("none is found");
+        assert!(error.message.contains("belongs to another cluster; give the registry's URL"), "{}", error.message);
+    }
+}

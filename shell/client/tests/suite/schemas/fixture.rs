@@ -34,7 +34,8 @@ pub struct Fixture {
 pub fn with_registry<F: Future<Output = Result<(), Error>>>(test: impl FnOnce(Fixture) -> F) {
     with_cluster(async |bootstrap| {
         let (node, topic) = (Arc::new(Host(bootstrap.clone())), format!("{}-schemas", topic()));
-        let registry = Registry::new(registry::Options { topic, default_compatibility: Compatibility::Backward, node });
+        let default_compatibility = Compatibility::from_name("BACKWARD").expect("it is a level");
+        let registry = Registry::new(registry::Options { topic, default_compatibility, node });
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.expect("a port is free");
         let url = format!("http://{}", listener.local_addr().expect("it is bound"));
         let fixture =

@@ -119,6 +119,7 @@ fn a_secured_registry_needs_its_ca_and_a_password() {
     with_registry(async |fixture| {
         let identity = rcgen::generate_simple_self_signed(["127.0.0.1".to_owned()]).expect("the name is valid");
         let key = rustls::pki_types::PrivatePkcs8KeyDer::from(identity.signing_key.serialize_der());
+        #[expect(deprecated, reason = "the client's provider")]
         let config = rustls::ServerConfig::builder_with_provider(rustls::crypto::ring::default_provider().into());
         let config = config.with_safe_default_protocol_versions().expect("ring has them").with_no_client_auth();
         let config = config.with_single_cert(vec![identity.cert.der().clone()], key.into()).expect("they match");

@@ -1,4 +1,5 @@
 use super::*;
+use schema::frame::SchemaId;
 use std::sync::{Arc, Mutex};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpSocket};
@@ -10,7 +11,6 @@ const HANG: &str = "hang";
 
 /// Answers each request with the next response, which is `STATUS BODY`, or raw HTTP.
 struct Server {
-    port: u16,
     url: String,
     requests: Arc<Mutex<Vec<String>>>,
 }
@@ -21,7 +21,7 @@ impl Server {
         let (port, requests) =
             (listener.local_addr().expect("it is bound").port(), Arc::<Mutex<Vec<String>>>::default());
         let responses: Arc<Vec<String>> = Arc::new(responses.iter().map(|text| (*text).to_owned()).collect());
-        let server = Server { port, url: format!("http://127.0.0.1:{port}"), requests: requests.clone() };
+        let server = Server { url: format!("http://127.0.0.1:{port}"), requests: requests.clone() };
         tokio::spawn(async move {
             while let Ok((mut stream, _)) = listener.accept().await {
                 let (requests, responses) = (requests.clone(), responses.clone());
@@ -137,18 +137,4 @@ async fn an_oauth_token_is_fetched_once() {
         assert!(grant.ends_with("grant_type=client_credentials&scope=x%2Fy"), "{grant}");
         assert!(server.requests().iter().all(|request| request.contains("Bearer t1\r\n")));
     }
-}
-
-#[tokio::test]
-async fn another_clusters_registry_is_not_used_and_gets_no_credentials() {
-    let identity = |id: &str| format!(r#"200 {{"scope":{{"clusters":{{"kafka-cluster":"{id}"}}}}}}"#);
-    let (other, own) =
-        (Server::start(&[&identity("b"), &identity("b")]).await, Server::start(&["401 ", &identity("a")]).await);
-    let bootstrap = [&other, &own].map(|server| ("127.0.0.1".to_owned(), server.port - PORT_OFFSET));
-    let sasl = properties("sasl.mechanism=PLAIN sasl.username=a sasl.password=b");
-    let found = discover(&bootstrap, "a", &sasl, TIMEOUT).await;
-    assert_eq!(found.map(|registry| registry.name()).ok(), Some(own.url.clone()));
-    assert!(own.requests()[1].contains("Basic YTpi") && !other.requests()[0].contains("authorization"));
-    let error = discover(&bootstrap[..1], "a", &sasl, TIMEOUT).await.err().expect("none is found");
-    assert!(error.message.contains("belongs to another cluster; give the registry's URL"), "{}", error.message);
 }
