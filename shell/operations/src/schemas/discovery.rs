@@ -1,12 +1,9 @@
 //! Finds the registry of a Vltava cluster: at its default port next to a bootstrap server, or where the brokers' settings put it.
 
-use super::authorization::Authorization;
-use super::client::RegistryClient;
-use super::error::Error;
-use super::http::HttpTransport;
-use super::settings::{Properties, Settings, Url, parse_url};
+use super::{During, Error, HttpTransport, Properties, RegistryClient, Settings, parse_url};
 use crate::error::OperationError;
 use std::time::Duration;
+use vltava_client::http::Url;
 use vltava_client::{Client, ClusterDescription, ConfigEntry, ConfigResource, host_and_port, is_loopback, is_wildcard};
 
 /// The distance from a broker's client port to that of its registry.
@@ -105,8 +102,8 @@ impl Search<'_> {
 
     async fn probe(&mut self, url: Url) -> Result<Option<RegistryClient>, OperationError> {
         let Search { cluster_id, properties, timeout, ref mut problems, .. } = *self;
-        let (settings, is_withheld) = settings(&url, properties, timeout).map_err(OperationError::usage)?;
-        let anonymous = RegistryClient::new(HttpTransport::new(Settings { authorization: None, ..settings.clone() }));
+        let (settings, is_withheld) = Settings::of_cluster(&url, properties, timeout).map_err(OperationError::usage)?;
+        let anonymous = RegistryClient::new(HttpTransport::new(settings.without_authorization()));
         let client = RegistryClient::new(HttpTransport::new(settings));
         // Credentials go to a server of unknown identity only if it asks for them.
         let found = match anonymous.cluster_id().await {
@@ -137,14 +134,40 @@ fn url(host: &str, port: u16, is_tls: bool) -> Option<Url> {
     parse_url(&format!("{scheme}://{}", host_and_port(host, port))).ok().map(|(url, _)| url)
 }
 
-/// Also returns whether the cluster's password is withheld: unlike SCRAM, HTTP would show it to the network.
-pub(super) fn settings(url: &Url, properties: Properties<'_>, timeout: Duration) -> Result<(Settings, bool), String> {
-    let is_scram = properties.get("sasl.mechanism").is_some_and(|name| name.to_ascii_uppercase().starts_with("SCRAM"));
-    let (authorization, is_withheld) = match Authorization::of_registry(properties, None)? {
-        Some(own) => (Some(own), false),
-        None if is_scram && !url.is_tls && !is_loopback(&url.host) => (None, true),
-        None => (Authorization::of_cluster(properties)?, false),
-    };
-    let tls_prefix = properties.tls_prefix_or_cluster();
-    Ok((Settings::build(vec![url.clone()], properties, tls_prefix, authorization, timeout)?, is_withheld))
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::sync::mpsc::{Receiver, channel};
+    use tokio::io::{AsyncReadExt, AsyncWriteExt};
+
+    /// The registry of `cluster`, which returns these statuses in turn. Returns its port and its requests.
+    async fn registry(cluster: &str, statuses: [u16; 2]) -> (u16, Receiver<String>) {
+        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.expect("a free port");
+        let (port, (requests, received)) = (listener.local_addr().expect("it is bound").port(), channel());
+        let body = format!(r#"{{"scope":{{"clusters":{{"kafka-cluster":"{cluster}"}}}}}}"#);
+        tokio::spawn(async move {
+            for status in statuses {
+                let (mut stream, mut buffer) = (listener.accept().await.expect("a connection").0, [0; 4096]);
+                let size = stream.read(&mut buffer).await.expect("a request");
+                let _ = requests.send(String::from_utf8_lossy(&buffer[..size]).into_owned());
+                let response = format!("HTTP/1.1 {status} -\r\ncontent-length: {}\r\n\r\n{body}", body.len());
+                let _ = stream.write_all(response.as_bytes()).await;
+            }
+        });
+        (port, received)
+    }
+
+    #[tokio::test]
+    async fn another_clusters_registry_is_not_used_and_gets_no_credentials() {
+        let (other, own) = (registry("b", [200, 200]).await, registry("a", [401, 200]).await);
+        let bootstrap = [other.0, own.0].map(|port| ("127.0.0.1".to_owned(), port - PORT_OFFSET));
+        let sasl = [("sasl.mechanism", "PLAIN"), ("sasl.username", "a"), ("sasl.password", "b")];
+        let (sasl, timeout) = (sasl.map(|(name, value)| (name.to_owned(), value.to_owned())), Duration::from_secs(30));
+        let found = discover(&bootstrap, "a", &sasl, timeout).await;
+        assert_eq!(found.map(|registry| registry.name()).ok(), Some(format!("http://127.0.0.1:{}", own.0)));
+        assert!(own.1.try_iter().nth(1).is_some_and(|request| request.contains("Basic YTpi")));
+        assert!(other.1.try_recv().is_ok_and(|request| !request.contains("authorization")));
+        let error = discover(&bootstrap[..1], "a", &sasl, timeout).await.err().expect("none is found");
+        assert!(error.message.contains("belongs to another cluster; give the registry's URL"), "{}", error.message);
+    }
 }

@@ -7,6 +7,7 @@ mod history;
 mod options;
 mod scheduler;
 mod tasks;
+mod typed;
 pub(crate) mod workers;
 
 pub use options::{FailedRecord, FailureAction, ProcessError, ProcessOptions};
