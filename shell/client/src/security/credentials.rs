@@ -42,7 +42,7 @@ pub enum Source {
     Kerberos(Initiator),
     Token(Secret),
     Supplier(IsolatedSupplier),
-    Endpoint(Box<Endpoint>),
+    Endpoint(Arc<Endpoint>),
     File(String),
     /// An unsigned token with these claims and this lifetime.
     Unsecured(Map<String, Value>, Duration),
@@ -221,7 +221,7 @@ fn bearer(
     if !url.is_empty() {
         let (id, secret) = (or(&options.client_id, id), Secret(or(&options.client_secret.0, secret.clone())));
         let endpoint = Endpoint::new(url, id, secret, or(&options.scope, scope), tls, options.login_backoff)?;
-        return Ok(Source::Endpoint(Box::new(endpoint)));
+        return Ok(Source::Endpoint(Arc::new(endpoint)));
     }
     if [&options.client_id, &options.client_secret.0, &options.scope, &id, &secret, &scope]
         .iter()
