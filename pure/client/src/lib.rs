@@ -33,8 +33,8 @@ pub use consumer::{
 pub use discovery::Discovery;
 pub use metadata::{Broker, Partition, Topic};
 pub use producer::{
-    Acks, Delivery, Ending, EnqueueError, Enqueued, ErrorGroup, Partitioner, Partitioning, Producer, ProducerMetrics,
-    ProducerOptions, ProducerRecord, RecordLocation, SendError, TransactionError, partition_of_key,
+    Acks, BufferUse, Delivery, Ending, EnqueueError, Enqueued, ErrorGroup, Partitioner, Partitioning, Producer,
+    ProducerMetrics, ProducerOptions, ProducerRecord, RecordLocation, SendError, TransactionError, partition_of_key,
 };
 #[doc(hidden)]
 pub use record;

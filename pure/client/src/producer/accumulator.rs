@@ -17,6 +17,13 @@ pub enum EnqueueError {
     Refused(SendError),
 }
 
+/// The part of the buffer that is taken by records which the caller holds until the engine can enqueue them.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct BufferUse {
+    pub bytes: usize,
+    pub records: usize,
+}
+
 /// An enqueued record.
 #[derive(Debug)]
 pub struct Enqueued<'a, T> {
@@ -33,6 +40,23 @@ pub struct Enqueued<'a, T> {
 impl<T: Default> Producer<T> {
     /// Enqueues a record. `poll_delivery` returns its result with its batch's ticket. Only `handle` sends requests.
     pub fn send(&mut self, now: Now, message: &ProducerRecord) -> Result<Enqueued<'_, T>, EnqueueError> {
+        self.send_beside(now, message, BufferUse::default())
+    }
+
+    /// Whether the buffer has space for one more record of this size, beside those that the caller holds.
+    #[must_use]
+    pub fn has_room(&self, size: usize, held: BufferUse) -> bool {
+        self.buffered_bytes + held.bytes + size <= self.options.buffer_bytes
+            && self.buffered_records + held.records < self.options.buffer_records_max
+    }
+
+    /// As `send`, with a part of the buffer taken.
+    pub fn send_beside(
+        &mut self,
+        now: Now,
+        message: &ProducerRecord,
+        held: BufferUse,
+    ) -> Result<Enqueued<'_, T>, EnqueueError> {
         if let Some(Err(error)) = self.transaction.as_ref().map(Transaction::check_open) {
             return Err(EnqueueError::Refused(SendError::Transaction(error)));
         }
@@ -46,7 +70,7 @@ impl<T: Default> Producer<T> {
         if size > self.options.request_bytes_max.min(self.options.buffer_bytes) {
             return Err(EnqueueError::Refused(self.too_large(size)));
         }
-        if self.buffered_bytes + size > self.options.buffer_bytes {
+        if !self.has_room(size, held) {
             // Lingering batches hold the memory that the caller is waiting for.
             self.topics.queues_mut().for_each(PartitionQueue::skip_linger);
             return Err(EnqueueError::Full);
@@ -56,14 +80,18 @@ impl<T: Default> Producer<T> {
         topic.used_at = now.at;
         if topic.epoch != self.cluster.metadata_epoch() || topic.count == 0 {
             self.cluster.want(now.at, &topic.name);
-            topic.update(&self.cluster);
+            topic.update(now.at, &self.cluster);
         }
         let count = topic.count;
         if message.partition.map_or(count < 1, |partition| !(0..count).contains(&partition.0)) {
             self.cluster.refresh_soon(now.at);
-            return Err(EnqueueError::Unknown(
-                self.cluster.topic(&message.topic).map_or(ErrorCode::NONE, |known| known.error),
-            ));
+            let code = self.cluster.topic(&message.topic).map_or(ErrorCode::NONE, |known| known.error);
+            let limit = topic.unknown_since.zip(self.options.missing_topic_ms_max);
+            if code == ErrorCode::UNKNOWN_TOPIC_OR_PARTITION && limit.is_some_and(|(at, ms)| at.plus_ms(ms) <= now.at) {
+                let message = Some(format!("topic `{}` does not exist", message.topic));
+                return Err(EnqueueError::Refused(SendError::Refused { code, message }));
+            }
+            return Err(EnqueueError::Unknown(code));
         }
         let partition = match message.partition {
             Some(partition) => partition,
@@ -75,6 +103,7 @@ impl<T: Default> Producer<T> {
         let queue_id = (at, partition);
         let (index, is_ready_sooner) = topic.queue(partition).append(now, message, size, &self.options);
         self.buffered_bytes += size;
+        self.buffered_records += 1;
         let name = &self.topics.states[at].name;
         let is_added = index == 0 && self.transaction.as_mut().is_some_and(|open| open.add(name, partition));
         let mut wake = if is_ready_sooner { self.schedule(now.at, queue_id) } else { None };

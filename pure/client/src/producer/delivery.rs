@@ -118,11 +118,13 @@ impl<T: Default> Producer<T> {
 
     pub(super) fn deliver(&mut self, batch: Batch<T>, result: Result<RecordLocation, SendError>) {
         self.buffered_bytes -= batch.charged_bytes;
+        self.buffered_records -= usize::try_from(batch.count).expect("a count is not negative");
         let (metrics, count) = (&mut self.metrics, u64::from(batch.count.unsigned_abs()));
         match &result {
             Ok(_) => {
                 metrics.records_delivered += count;
                 metrics.batches_delivered += 1;
+                metrics.delivery_us_total += self.now.0.saturating_sub(batch.opened.0);
             }
             Err(error) => {
                 metrics.records_failed += count;

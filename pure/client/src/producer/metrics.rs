@@ -29,6 +29,10 @@ pub struct ProducerMetrics {
     pub queue_us_total: u64,
     /// The longest such time of one batch.
     pub queue_us_max: u64,
+    /// The total time from the creation of batches to their successful delivery, in microseconds.
+    pub delivery_us_total: u64,
+    /// Enqueued records that are neither delivered nor failed yet.
+    pub records_buffered: usize,
     /// The bytes of `buffer.memory` in use.
     pub bytes_buffered: usize,
     /// The value of `buffer.memory`.
@@ -59,7 +63,7 @@ impl ProducerMetrics {
             ("request-total", number(self.requests_sent)),
             ("requests-in-flight", bytes(self.requests_in_flight)),
             ("buffer-total-bytes", bytes(self.bytes_buffered_max)),
-            ("buffer-available-bytes", bytes(self.bytes_buffered_max - self.bytes_buffered)),
+            ("buffer-available-bytes", bytes(self.bytes_buffered_max.saturating_sub(self.bytes_buffered))),
             ("batches-delivered-total", number(self.batches_delivered)),
             ("records-delivered-total", number(self.records_delivered)),
         ]

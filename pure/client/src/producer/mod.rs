@@ -36,7 +36,7 @@ mod topics;
 mod transaction;
 mod transaction_api;
 
-pub use accumulator::{EnqueueError, Enqueued};
+pub use accumulator::{BufferUse, EnqueueError, Enqueued};
 pub use delivery::{Delivery, RecordLocation, SendError};
 pub use metrics::ProducerMetrics;
 pub use options::{Acks, ProducerOptions};
@@ -74,6 +74,7 @@ pub struct Producer<T> {
     requests: BTreeMap<Call, InFlightRequest>,
     barriers: Barriers,
     buffered_bytes: usize,
+    buffered_records: usize,
     split_batches: BTreeMap<u64, SplitBatch<T>>,
     deliveries: VecDeque<Delivery<T>>,
     /// The partition that last refused a batch with a retriable error and a message, until it stores one.
@@ -101,6 +102,7 @@ impl<T: Default> Producer<T> {
             requests: BTreeMap::new(),
             barriers: Barriers::new(options.buffer_bytes),
             buffered_bytes: 0,
+            buffered_records: 0,
             split_batches: BTreeMap::new(),
             deliveries: VecDeque::new(),
             last_refusal: None,
@@ -131,6 +133,7 @@ impl<T: Default> Producer<T> {
     #[must_use]
     pub fn metrics(&self) -> ProducerMetrics {
         ProducerMetrics {
+            records_buffered: self.buffered_records,
             bytes_buffered: self.buffered_bytes,
             bytes_buffered_max: self.options.buffer_bytes,
             requests_in_flight: self.requests.len(),
@@ -162,6 +165,7 @@ impl<T: Default> Producer<T> {
     }
 
     pub fn handle(&mut self, now: Now, event: Event<'_>) {
+        self.now = now.at;
         self.cluster.handle(now.at, event);
         self.handle_responses(now);
         self.forget(now);

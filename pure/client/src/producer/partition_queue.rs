@@ -42,7 +42,7 @@ pub struct Batch<T> {
     last_bytes: usize,
     /// A caller is waiting for it, so it does not linger.
     skips_linger: bool,
-    opened: Instant,
+    pub opened: Instant,
     deadline: Instant,
     /// Set from the first send on: the batch may be stored with this stamp.
     pub stamp: Option<Stamp>,
@@ -59,8 +59,9 @@ impl<T> Batch<T> {
         }
     }
 
-    fn has_room(&self, size: usize, batch_bytes: usize) -> bool {
-        matches!(&self.content, Content::Filling(builder) if builder.size_bytes() + size <= batch_bytes)
+    fn has_room(&self, size: usize, options: &ProducerOptions) -> bool {
+        self.count < options.batch_records_max
+            && matches!(&self.content, Content::Filling(builder) if builder.size_bytes() + size <= options.batch_bytes)
     }
 
     /// Builds the bytes to send, with this producer id, epoch and sequence.
@@ -114,7 +115,7 @@ impl<T: Default> PartitionQueue<T> {
         size: usize,
         options: &ProducerOptions,
     ) -> (i32, bool) {
-        let is_new = !self.queue.back().is_some_and(|batch| batch.has_room(size, options.batch_bytes));
+        let is_new = !self.queue.back().is_some_and(|batch| batch.has_room(size, options));
         let was_full = is_new && self.queue.len() == 1 && self.is_full(options);
         if is_new {
             self.open(now.at, options);
@@ -129,7 +130,7 @@ impl<T: Default> PartitionQueue<T> {
         batch.count += 1;
         batch.charged_bytes += size;
         batch.last_bytes = size;
-        let is_filled = !batch.has_room(size, options.batch_bytes);
+        let is_filled = !batch.has_room(size, options);
         let is_ready_sooner = if is_new { !was_full } else { is_filled && self.queue.len() == 1 };
         (index, is_ready_sooner)
     }
@@ -197,7 +198,7 @@ impl<T: Default> PartitionQueue<T> {
 impl<T> PartitionQueue<T> {
     /// Whether a record of this size fits into an open batch.
     pub fn takes_another(&self, size: usize, options: &ProducerOptions) -> bool {
-        self.queue.back().is_some_and(|batch| batch.has_room(size, options.batch_bytes))
+        self.queue.back().is_some_and(|batch| batch.has_room(size, options))
     }
 
     /// The ticket of the batch that a record was just appended to.
@@ -207,7 +208,7 @@ impl<T> PartitionQueue<T> {
 
     /// Whether the first batch will take no more records.
     fn is_full(&self, options: &ProducerOptions) -> bool {
-        let is_filled = |batch: &Batch<T>| !batch.has_room(batch.last_bytes, options.batch_bytes);
+        let is_filled = |batch: &Batch<T>| !batch.has_room(batch.last_bytes, options);
         self.queue.len() > 1 || self.queue.front().is_some_and(is_filled)
     }
 

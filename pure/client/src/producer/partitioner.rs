@@ -100,7 +100,7 @@ impl Partitioner for RackAware {
 /// The sticky partitioner: sends records to one partition until a batch is full, then switches to another.
 #[derive(Debug, Default)]
 pub struct Sticky {
-    partition: Option<PartitionIndex>,
+    pub(super) partition: Option<PartitionIndex>,
     /// The bytes appended since the partition was chosen.
     bytes: usize,
 }

@@ -115,7 +115,8 @@ impl<T: Default> Producer<T> {
             Acks::Leader => 1,
             Acks::All => -1,
         };
-        let timeout_ms = i32::try_from(self.options.cluster.request_timeout_ms).unwrap_or(i32::MAX);
+        let timeout_ms = self.options.ack_timeout_ms.unwrap_or(self.options.cluster.request_timeout_ms);
+        let timeout_ms = i32::try_from(timeout_ms).unwrap_or(i32::MAX);
         let topic_data = topics.into_values().collect();
         let transactional_id = self.options.transactional_id.clone();
         let request = ProduceRequest { transactional_id, acks, timeout_ms, topic_data, ..Default::default() };

@@ -13,20 +13,25 @@ pub struct TopicState<T> {
     /// The partition count as of the metadata epoch `epoch`; 0 while the topic is unknown.
     pub count: i32,
     pub epoch: u64,
+    /// When a record first found it unknown, until it is known.
+    pub unknown_since: Option<Instant>,
     /// When a record was last sent to it.
     pub used_at: Instant,
     /// Indexed by partition, up to the highest that was used.
     queues: Vec<PartitionQueue<T>>,
     sticky: Sticky,
+    /// When the sticky partition was chosen.
+    sticky_since: Instant,
     /// The partition that `RoundRobin` chose last.
     turn: i32,
 }
 
 impl<T: Default> TopicState<T> {
-    pub fn update(&mut self, cluster: &Cluster) {
+    pub fn update(&mut self, now: Instant, cluster: &Cluster) {
         let count = cluster.topic(&self.name).map_or(0, |known| known.partitions.len());
         self.count = i32::try_from(count).unwrap_or(i32::MAX);
         self.epoch = cluster.metadata_epoch();
+        self.unknown_since = (count == 0).then(|| self.unknown_since.unwrap_or(now));
     }
 
     /// Drops the topic's metadata. Returns false if it is already unknown, or has undelivered records.
@@ -74,8 +79,21 @@ impl<T: Default> TopicState<T> {
         let queues = &self.queues;
         let has_room =
             |at: PartitionIndex| existing(queues, at).is_some_and(|queue| queue.takes_another(size, options));
-        if let Some(partition) = self.sticky.stay(size, options.batch_bytes, has_room) {
+        let kept = match options.sticky_linger_ms {
+            Some(linger_ms) => self.sticky.partition.filter(|_| now < self.sticky_since.plus_ms(linger_ms)),
+            None => self.sticky.stay(size, options.batch_bytes, has_room),
+        };
+        if let Some(partition) = kept {
             return partition;
+        }
+        self.sticky_since = now;
+        // Every record gets here, so this avoids a pass over all partitions.
+        if options.sticky_linger_ms == Some(0) && options.partitioning.rack().is_none() {
+            let any = cluster.rng.below(self.count.unsigned_abs().into());
+            let any = PartitionIndex(i32::try_from(any).expect("it is below the count"));
+            if cluster.partition(&self.name, any).is_some_and(|known| known.leader.is_some()) {
+                return any;
+            }
         }
         let topic = cluster.topic(&self.name);
         let has_leader = |at| topic.and_then(|topic| topic.partition(at)).is_some_and(|known| known.leader.is_some());
