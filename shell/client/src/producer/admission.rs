@@ -2,17 +2,21 @@
 
 use super::delivery::{Batch, Callback, DeliveryError, DeliveryFuture, TrySendError};
 use super::state::{ProducerState, failed};
-use super::waiting::{CHECK_INTERVAL_MS, Entry, Kind, Origin, PendingSend, is_missing};
+use super::waiting::{CHECK_INTERVAL_MS, Entry, Kind, Origin, PendingSend, Queue, is_missing};
 use crate::error::Error;
 use crate::panics;
+use bytes::Bytes;
 use client::{
-    Ending, EnqueueError, ErrorCode, Instant, Now, PartitionIndex, ProducerRecord, RecordLocation, SendError, Text,
+    BufferUse, Ending, EnqueueError, ErrorCode, Instant, Now, PartitionIndex, ProducerRecord, RecordLocation,
+    SendError, Text,
 };
 use std::sync::{Arc, Mutex, PoisonError};
 use std::task::{Poll, Waker};
 
 /// The memory that a record takes in a waiting queue, beyond its size in a batch.
-const ENTRY_BYTES: usize = 400;
+const ENTRY_BYTES: usize = 640;
+/// The same for each of its headers.
+const HEADER_BYTES: usize = 128;
 
 /// The result of an attempt to enqueue a record, or the reason to try again later.
 type Attempt = Result<Result<DeliveryFuture, Error>, EnqueueError>;
@@ -83,17 +87,9 @@ impl ProducerState {
         next.take_waker()
     }
 
-    pub(super) fn try_send(&mut self, now: Now, mut record: ProducerRecord) -> Result<DeliveryFuture, TrySendError> {
-        let size = record.size_bytes();
+    pub(super) fn try_send(&mut self, now: Now, record: ProducerRecord) -> Result<DeliveryFuture, TrySendError> {
         // The engine rejects a record that can never fit.
-        let is_too_large = size > self.record_bytes_max;
-        if !self.waiting.is_empty() && !is_too_large {
-            let metrics = self.engine.metrics();
-            if metrics.bytes_buffered + self.accepted_bytes + size > metrics.bytes_buffered_max {
-                return Err(TrySendError::Full(Box::new(record)));
-            }
-        }
-        if is_too_large || !self.waiting.contains_key(&record.topic) {
+        if record.size_bytes() > self.record_bytes_max || !self.waiting.contains_key(&record.topic) {
             match self.offer_accepted(now, &record, &mut None) {
                 Ok(Ok(future)) => return Ok(future),
                 Ok(Err(error)) => return Err(TrySendError::Failed(DeliveryError { error, record: Box::new(record) })),
@@ -101,12 +97,23 @@ impl ProducerState {
                 Err(EnqueueError::Unknown(_) | EnqueueError::Refused(_)) => {}
             }
         }
+        // An empty buffer takes any record that the engine would.
+        let (size, is_empty) = (waiting_bytes(&record), self.engine.is_idle() && self.accepted_records == 0);
+        if !is_empty && !self.engine.has_room(size, self.accepted()) {
+            return Err(TrySendError::Full(Box::new(record)));
+        }
+        let mut record = detached(&record);
         let (result, timestamp) = (Arc::<Batch>::default(), *record.timestamp.get_or_insert(now.wall));
         let future = DeliveryFuture::new(&result, 0, timestamp, &record);
         let (topic, deadline) = (record.topic.clone(), now.at.plus_ms(self.delivery_ms));
-        self.accepted_bytes += size + ENTRY_BYTES;
+        self.accepted_bytes += size;
+        self.accepted_records += 1;
         self.wait(now, &topic, Entry { deadline, partition: None, kind: Kind::Accepted(record, result) });
         Ok(future)
+    }
+
+    fn accepted(&self) -> BufferUse {
+        BufferUse { bytes: self.accepted_bytes, records: self.accepted_records }
     }
 
     fn wait(&mut self, now: Now, topic: &Text, entry: Entry) -> u64 {
@@ -128,7 +135,10 @@ impl ProducerState {
     }
 
     fn offer(&mut self, now: Now, record: &ProducerRecord, callback: &mut Option<Callback>) -> Attempt {
-        let refusal = match self.engine.send(now, record) {
+        // An accepted record has its space already, and a send that is ahead of one must not wait for that space.
+        let has_space = self.waiting.get(&record.topic).is_some_and(Queue::has_accepted);
+        let held = if has_space { BufferUse::default() } else { self.accepted() };
+        let refusal = match self.engine.send_beside(now, record, held) {
             Ok(taken) => {
                 let future = DeliveryFuture::new(taken.ticket, taken.index, taken.timestamp, record);
                 if let Some(wake) = taken.wake {
@@ -225,8 +235,10 @@ impl ProducerState {
     fn remove_accepted(&mut self, topic: &Text, number: u64, error: Option<Error>) {
         let entry = self.waiting.get_mut(topic).and_then(|queue| queue.remove(number));
         let Some(Entry { kind: Kind::Accepted(record, result), .. }) = entry else { return };
-        self.accepted_bytes -= record.size_bytes() + ENTRY_BYTES;
+        self.accepted_bytes -= waiting_bytes(&record);
+        self.accepted_records -= 1;
         if let Some(error) = error {
+            self.accepted_failed += 1;
             self.engine.fail_transaction(&SendError::TimedOut { was_sent: false });
             self.completions.batches.push((result, vec![(0, Err(error))]));
         }
@@ -250,6 +262,23 @@ impl ProducerState {
 
     fn with_cause(&self, problem: &str) -> String {
         self.last_problem.as_ref().map_or_else(|| problem.to_owned(), |cause| format!("{problem}; {cause}"))
+    }
+}
+
+/// What an accepted record takes of `buffer.memory`.
+fn waiting_bytes(record: &ProducerRecord) -> usize {
+    record.size_bytes() + ENTRY_BYTES + 2 * record.topic.len() + HEADER_BYTES * record.headers.len()
+}
+
+/// Copies a record's contents. They may be slices of much larger buffers, which `buffer.memory` would not count.
+fn detached(record: &ProducerRecord) -> ProducerRecord {
+    let copy = |part: &Option<Bytes>| part.as_deref().map(Bytes::copy_from_slice);
+    ProducerRecord {
+        topic: record.topic.detached(),
+        key: copy(&record.key),
+        value: copy(&record.value),
+        headers: record.headers.iter().map(|(name, value)| (name.detached(), copy(value))).collect(),
+        ..*record
     }
 }
 

@@ -2,6 +2,9 @@
 
 mod admission;
 mod delivery;
+mod exit;
+mod flush;
+mod last_handle;
 mod state;
 mod transactions;
 mod waiting;
@@ -17,7 +20,8 @@ use crate::options::ProducerConfig;
 use crate::telemetry;
 use admission::{SendCall, permanent};
 use client::{Instant, Partition, ProducerMetrics, ProducerOptions, ProducerRecord, SendError, Text};
-use delivery::{Batch, Callback};
+use delivery::Callback;
+use last_handle::LastHandle;
 use state::{ProducerState, failed};
 use std::pin::pin;
 use std::sync::{Arc, Mutex};
@@ -28,9 +32,17 @@ use waiting::Origin;
 
 /// Sends records in batches. By default it is idempotent: retries neither duplicate nor reorder a partition's records.
 ///
-/// Clones are cheap and share one queue. After the last is dropped, queued records are still sent for up to 30 seconds,
-/// unless the Tokio runtime in which it was created shuts down.
-/// Use [`Producer::close`] to wait for them and their callbacks.
+/// Clones are cheap and share one queue.
+///
+/// # Dropping and exiting
+/// Dropping the last clone **blocks the thread** until the queued records are delivered, for up to
+/// [`ProducerOptions::drop_timeout_ms`] (20 seconds). So does the exit of a process in which a clone still exists.
+/// Records that fail or remain are reported as a `tracing` error, or on standard error if nothing subscribes to that.
+/// [`Producer::close`] waits without blocking.
+///
+/// A drop aborts an open transaction, and waits up to two seconds for that. In a callback, a drop never blocks, and
+/// another thread waits instead. After a drop, the remaining records are retried for another 30 seconds, unless the Tokio
+/// runtime in which the producer was created shuts down.
 #[derive(Clone, Debug)]
 pub struct Producer {
     shared: Shared<ProducerState>,
@@ -38,6 +50,7 @@ pub struct Producer {
     progress: Arc<Notify>,
     block: Duration,
     origin: fn() -> Origin,
+    last_handle: Arc<LastHandle>,
 }
 
 impl Producer {
@@ -68,8 +81,10 @@ impl Producer {
     pub(crate) fn start(options: ProducerOptions, clock: Clock, dialer: Dialer, thread: Arc<IoThread>) -> Producer {
         let progress = Arc::new(Notify::new());
         let block = Duration::from_millis(options.block_ms_max);
+        let drop_timeout = Duration::from_millis(options.drop_timeout_ms);
         let shared = Owner::start(ProducerState::new(options, progress.clone()), clock, dialer, thread);
-        Producer { shared, progress, block, origin: || Origin::Task(tokio::task::try_id()) }
+        let last_handle = Arc::new(LastHandle::new(&shared, drop_timeout));
+        Producer { shared, progress, block, last_handle, origin: || Origin::Task(tokio::task::try_id()) }
     }
 
     /// For a handle whose futures are always awaited on the thread that created them.
@@ -189,7 +204,7 @@ impl Producer {
     /// Returns a snapshot of the producer's metrics.
     #[must_use]
     pub fn metrics(&self) -> ProducerMetrics {
-        self.shared.with(|sender, _| sender.engine.metrics()).unwrap_or_default()
+        self.shared.with(|sender, _| sender.metrics()).unwrap_or_default()
     }
 
     /// Returns the traffic with each broker that it has connected to.
@@ -226,23 +241,7 @@ impl Producer {
     /// With `acks=0`, it waits until the brokers have read the records, or their connections have failed. That costs
     /// one round trip.
     pub async fn flush(&self) {
-        let open = self.shared.with(|sender, now| {
-            sender.flush(now);
-            sender.open()
-        });
-        // An engine that has stopped has no open batches.
-        for batch in open.unwrap_or_default() {
-            batch.done().await;
-        }
-        self.finish_callbacks().await;
-        self.confirm_sent().await;
-    }
-
-    async fn finish_callbacks(&self) {
-        let last = Arc::<Batch>::default();
-        if self.shared.apply(|sender, now| (sender.flushes.push(last.clone()), Some(now.at))).is_ok() {
-            last.done().await;
-        }
+        flush::flush(&self.shared).await;
     }
 
     /// With `acks=0`, whether a connection has failed or was closed before its broker confirmed reading the records on it,
@@ -250,25 +249,6 @@ impl Producer {
     #[must_use]
     pub fn may_have_lost_records(&self) -> bool {
         self.shared.apply(|sender, _| (sender.engine.may_have_lost_records(), None)).unwrap_or_default()
-    }
-
-    /// With `acks=0`, a delivered batch may still wait for its socket, and would be lost if the program exited.
-    async fn confirm_sent(&self) {
-        let barrier = self.shared.apply(|sender, now| {
-            let last = sender.engine.confirm_sent(now);
-            sender.oldest_barrier = sender.engine.oldest_barrier();
-            (last, last.map(|_| now.at))
-        });
-        let Ok(Some(last)) = barrier else { return };
-        loop {
-            let mut progress = pin!(self.progress.notified());
-            progress.as_mut().enable();
-            let oldest = self.shared.apply(|sender, _| (sender.oldest_barrier, None));
-            if !oldest.is_ok_and(|oldest| oldest.is_some_and(|oldest| oldest <= last)) {
-                return;
-            }
-            progress.await;
-        }
     }
 
     /// Flushes and drops this handle. Aborts an open transaction, or waits for a commit or abort in progress.
@@ -297,7 +277,10 @@ impl Producer {
             (sender.engine.abort(), Some(now.at))
         })?;
         // The program may exit next.
-        self.finish_callbacks().await;
+        flush::finish_callbacks(&self.shared).await;
+        if let Some(last_handle) = Arc::into_inner(self.last_handle) {
+            last_handle.dismiss();
+        }
         let problem = format!("the producer did not finish sending within {} ms", timeout.as_millis());
         Err(Error::TimedOut { problem: Some(problem) })
     }

@@ -6,7 +6,9 @@ use crate::connection::Cause;
 use crate::driver::{Engine, forward};
 use crate::error::Error;
 use client::admin::ApiError;
-use client::{Call, Delivery, Ending, Instant, Now, ProducerOptions, SendError, Text, TransactionError};
+use client::{
+    Call, Delivery, Ending, Instant, Now, ProducerMetrics, ProducerOptions, SendError, Text, TransactionError,
+};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::task::Waker;
@@ -31,6 +33,8 @@ pub(super) struct ProducerState {
     pub(super) offsets: BTreeMap<u64, oneshot::Sender<Result<(), TransactionError>>>,
     pub(super) is_transactional: bool,
     pub(super) last_problem: Option<String>,
+    /// Why a record last failed.
+    pub(super) last_failure: Option<Error>,
     pub(super) block_ms: u64,
     pub(super) delivery_ms: u64,
     pub(super) record_bytes_max: usize,
@@ -38,6 +42,9 @@ pub(super) struct ProducerState {
     /// the `accepted_bytes` of the others.
     pub(super) waiting: BTreeMap<Text, Queue>,
     pub(super) accepted_bytes: usize,
+    pub(super) accepted_records: usize,
+    /// The accepted records that have failed before the engine had them.
+    pub(super) accepted_failed: u64,
     pub(super) last_number: u64,
     /// A waiting record may be able to enter the engine.
     pub(super) may_admit: bool,
@@ -74,8 +81,11 @@ impl ProducerState {
             oldest_barrier: None,
             offsets: BTreeMap::new(),
             last_problem: None,
+            last_failure: None,
             waiting: BTreeMap::new(),
             accepted_bytes: 0,
+            accepted_records: 0,
+            accepted_failed: 0,
             last_number: 0,
             may_admit: false,
             flushes_accepted: false,
@@ -90,6 +100,15 @@ impl ProducerState {
     pub(super) fn flush(&mut self, now: Now) {
         self.flushes_accepted = self.accepted_bytes > 0;
         self.engine.flush(now);
+    }
+
+    /// The engine's metrics, with the accepted records.
+    pub(super) fn metrics(&self) -> ProducerMetrics {
+        let mut metrics = self.engine.metrics();
+        metrics.records_failed += self.accepted_failed;
+        metrics.records_buffered += self.accepted_records;
+        metrics.bytes_buffered += self.accepted_bytes;
+        metrics
     }
 
     /// The results of all records that are not delivered yet.
@@ -127,6 +146,10 @@ impl Engine for ProducerState {
         self.admit(now);
         if has_progressed || self.is_transactional {
             self.progress.notify_waiters();
+        }
+        let results = self.completions.batches.iter().flat_map(|(_, outcome)| outcome);
+        if let Some(error) = results.filter_map(|(_, result)| result.as_ref().err()).next_back() {
+            self.last_failure = Some(error.clone());
         }
         std::mem::swap(completions, &mut self.completions);
         // Last, so that all callbacks so far have run.

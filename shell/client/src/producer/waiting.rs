@@ -90,6 +90,10 @@ impl Queue {
         self.accepted_count == 0 && self.origins.get(&origin) == Some(&0)
     }
 
+    pub(super) fn has_accepted(&self) -> bool {
+        self.accepted_count > 0
+    }
+
     pub(super) fn on_refused(&mut self, refusal: EnqueueError) {
         self.refusal = Some(refusal);
         self.origins.retain(|_, entries| *entries > 0);

@@ -58,7 +58,9 @@ fn a_send_that_is_not_polled_blocks_no_other_and_can_be_cancelled() {
 #[test]
 fn try_send_keeps_the_order_before_metadata_is_known_and_joins_the_transaction() {
     with_cluster(async |bootstrap| {
-        let producer = small_producer(&bootstrap, &[("transactional.id", &topic()), ("linger.ms", "60000")])?;
+        let topic = topic();
+        let options = [("transactional.id", &*topic), ("linger.ms", "60000"), ("buffer.memory", "2000")];
+        let producer = small_producer(&bootstrap, &options)?;
         producer.init_transactions().await?;
         producer.begin_transaction()?;
         let deliveries = [producer.try_send(record(0, "a"))?, producer.try_send(record(0, "b"))?];
@@ -84,6 +86,59 @@ fn try_send_is_bounded_and_times_out_without_a_broker() {
         let accepted = send(600)?;
         assert!(producer.close_within(Duration::ZERO).await.is_err());
         assert_eq!(accepted.now_or_never(), Some(Err(Error::Closed)));
+        Ok(())
+    });
+}
+
+#[test]
+fn records_without_metadata_count_as_buffered_and_keep_no_larger_buffer_alive() {
+    run(async {
+        let producer = small_producer(&crate::fake::broker(|_, _| None).await, &[("buffer.memory", "100000")])?;
+        let source = Bytes::from(vec![b'a'; 1 << 20]);
+        let part = || source.slice(..10);
+        let topic = Text::from_bytes(part()).expect("it is ASCII");
+        let record = ProducerRecord::new(topic.clone(), part()).key(part()).header(topic, part());
+        let count = (0..10_000).take_while(|_| producer.try_send(record.clone()).is_ok()).count();
+        drop(record);
+        assert!(source.is_unique());
+        let metrics = producer.metrics();
+        assert!(
+            (99_000..=100_000).contains(&metrics.bytes_buffered) && metrics.records_buffered == count,
+            "{metrics:?}"
+        );
+        assert!(producer.clone().close_within(Duration::ZERO).await.is_err());
+        let metrics = producer.metrics();
+        assert_eq!((metrics.bytes_buffered, metrics.records_buffered, metrics.records_failed), (0, 0, count as u64));
+        Ok(())
+    });
+}
+
+#[test]
+fn all_topics_share_one_buffer() {
+    run(async {
+        let topics = [("known", ErrorCode::NONE), ("unknown", ErrorCode::LEADER_NOT_AVAILABLE)];
+        let bootstrap = crate::fake::broker(move |address, _| Some(crate::fake::metadata(address, &topics))).await;
+        let producer = small_producer(&bootstrap, &[("buffer.memory", "10000")])?;
+        producer.partitions_for("known").await?;
+        drop(producer.try_send(ProducerRecord::new("unknown", vec![0; 6000]))?);
+        let large = || ProducerRecord::new("known", vec![0; 6000]);
+        assert!(producer.send(large()).now_or_never().is_none());
+        assert!(matches!(producer.try_send(large()), Err(TrySendError::Full(_))));
+        assert!(producer.close_within(Duration::ZERO).await.is_err());
+        Ok(())
+    });
+}
+
+#[test]
+fn a_waiting_send_is_not_starved_by_the_records_behind_it() {
+    with_cluster(async |bootstrap| {
+        let producer = small_producer(&bootstrap, &[("buffer.memory", "10000")])?;
+        let large = || ProducerRecord::new(topic(), vec![0; 6000]).partition(0);
+        let mut first = Box::pin(producer.deliver(large()));
+        assert!(first.as_mut().now_or_never().is_none());
+        let second = producer.try_send(large())?;
+        let (first, second) = in_time(async { tokio::join!(first, second) }).await;
+        assert_eq!((first.map(drop).map_err(Error::from), second.map(drop)), (Ok(()), Ok(())));
         Ok(())
     });
 }
@@ -118,7 +173,11 @@ fn a_dropped_producer_ends_with_its_runtime() {
     let (bootstrap, mut delivery) = (silent.local_addr().expect("it is bound").to_string(), None);
     run(async {
         // If the producer lived on, the record would time out.
-        let producer = small_producer(&bootstrap, &[("request.timeout.ms", "1000"), ("delivery.timeout.ms", "20000")])?;
+        let timeouts =
+            [("bootstrap.servers", &*bootstrap), ("request.timeout.ms", "1000"), ("delivery.timeout.ms", "20000")];
+        let mut config = ProducerConfig::from_map(timeouts)?;
+        config.options.drop_timeout_ms = 1;
+        let producer = Producer::new(config)?;
         delivery = Some(producer.try_send(ProducerRecord::new("t", "a"))?);
         Ok(())
     });

@@ -4,6 +4,7 @@
 mod basics;
 mod consuming;
 mod enqueueing;
+mod exits;
 mod failures;
 mod fake;
 mod guides;
