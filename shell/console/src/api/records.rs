@@ -181,6 +181,8 @@ pub async fn produce(call: &Call) -> Outcome {
         linger_ms: 0,
         request_bytes_max: 4 << 20,
         delivery_timeout_ms: 15_000,
+        // A cancelled request must not block the console's thread.
+        drop_timeout_ms: 0,
         ..ProducerOptions::default()
     };
     options.cluster.allow_auto_create_topics = false;

@@ -73,7 +73,9 @@ fn run(given: &Arguments) -> Result<(), CliError> {
 
 pub fn producer_options(session: &Session) -> Result<ProducerOptions, CliError> {
     let config = ProducerConfig::from_map(session.connection.of(PRODUCER));
-    Ok(config.map_err(session.context("reading the producer's properties"))?.options)
+    let options = config.map_err(session.context("reading the producer's properties"))?.options;
+    // The tools report unacknowledged records themselves, and a second signal must end them at once.
+    Ok(ProducerOptions { drop_timeout_ms: 0, ..options })
 }
 
 async fn produce(session: &Session, reader: &LineReader, is_sync: bool) -> Result<(), CliError> {

@@ -356,7 +356,8 @@ pub async fn options(
     let configs = session.client.configs(ConfigResource::Topic(Text::from(topic))).await.unwrap_or_default();
     let limit = ConfigEntry::value_of(&configs, "max.message.bytes");
     let limit = limit.and_then(|value| value.parse().ok()).unwrap_or(ProducerOptions::default().batch_bytes);
-    let mut options = given.options;
+    // The commands report unacknowledged records themselves, and a second signal must end them at once.
+    let mut options = ProducerOptions { drop_timeout_ms: 0, ..given.options };
     // Explicit client properties take precedence over the flags.
     if !connection.given("acks") {
         options.acks = acks;

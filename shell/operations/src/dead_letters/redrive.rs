@@ -230,6 +230,8 @@ fn producer(session: &dyn AdminSession, codec: Codec) -> Producer {
         request_bytes_max: REQUEST_BYTES_MAX,
         buffer_bytes: REQUEST_BYTES_MAX,
         delivery_timeout_ms: ms(session.stall_limit()),
+        // An offset is committed only after its record was acknowledged.
+        drop_timeout_ms: 0,
         ..ProducerOptions::default()
     };
     options.cluster.allow_auto_create_topics = false;

@@ -18,7 +18,8 @@ async fn create(client: &Client, topic: &str, replicas: i16) -> Result<(), Error
 }
 
 async fn send(client: &Client, topic: &str, value: &'static str) -> Result<i64, Error> {
-    let producer = client.producer(ProducerOptions::default());
+    // A test cancels this while the network is cut.
+    let producer = client.producer(ProducerOptions { drop_timeout_ms: 0, ..ProducerOptions::default() });
     let message = ProducerRecord { topic: topic.into(), value: Some(value.into()), ..ProducerRecord::default() };
     let place = producer.send(message).await?.await?;
     producer.close().await;

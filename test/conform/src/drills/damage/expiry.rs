@@ -121,8 +121,8 @@ fn transact(cluster: &Deployment, topic: &str, transaction: Transaction) -> Outc
     // Dropped after its runtime, so that it does not abort the transaction.
     let _producer = cluster.query(async |client| {
         let transactional_id = Some(TRANSACTIONAL_ID.into());
-        let producer =
-            client.producer(ProducerOptions { transactional_id, transaction_timeout_ms, ..ProducerOptions::default() });
+        let options = ProducerOptions { transactional_id, transaction_timeout_ms, ..ProducerOptions::default() };
+        let producer = client.producer(ProducerOptions { drop_timeout_ms: 0, ..options });
         producer.init_transactions().await?;
         producer.begin_transaction()?;
         let (key, value) = (Some(key.into()), Some("1".into()));
