@@ -25,6 +25,8 @@ pub struct Dialer {
     /// `receive.buffer.bytes`, or None for the OS default.
     pub receive_buffer_bytes: Option<u32>,
     pub tcp: Tcp,
+    /// Whether a connection that its broker closes is not logged: librdkafka's `log.connection.close=false`.
+    pub hides_disconnects: bool,
     /// The TLS connector, if TLS is enabled.
     pub tls: Option<Arc<Tls>>,
     /// The SASL credentials, if SASL is enabled.

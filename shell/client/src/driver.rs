@@ -401,7 +401,9 @@ impl<E: Engine> Driver<E> {
     fn on_problem(&mut self, engine: &mut E, address: String, why: &str, cause: Cause) {
         let problem = format!("{address}: {why}");
         engine.on_problem(&address, &problem, cause);
-        self.unlogged.push((address, Err(why.to_owned())));
+        if !(self.dialer.hides_disconnects && cause == (Cause::ClosedByPeer { may_lack_security: false })) {
+            self.unlogged.push((address, Err(why.to_owned())));
+        }
         let is_rate_limited = cause == Cause::Denied && why.contains(MSK_CONNECTION_RATE_EXCEEDED);
         *lock(&self.inner.last_problem) = LastProblem { problem: Some(problem), cause, is_rate_limited };
     }

@@ -24,6 +24,9 @@ with_defaults! {
         pub fetch_bytes_max: i32 = 50 << 20,
         /// `max.partition.fetch.bytes`. Also limits prefetching for each partition.
         pub partition_bytes_max: i32 = 1 << 20,
+        /// The wait after a partition's fetch has failed, instead of `retry.backoff.ms`: librdkafka's
+        /// `fetch.error.backoff.ms`.
+        pub fetch_error_backoff_ms: Option<u64> = None,
         /// `max.poll.records`
         pub poll_records_max: usize = 500,
         /// `check.crcs`

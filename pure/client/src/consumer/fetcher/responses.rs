@@ -91,7 +91,9 @@ impl Fetcher {
     fn fail(&mut self, context: &mut Context, partition: &TopicPartition) {
         if let Some(partition_state) = self.states.get_mut(partition) {
             partition_state.preferred = None;
-            partition_state.not_before = context.now.at.plus_ms(context.cluster.backoff_ms(partition_state.failed));
+            let usual_ms = context.cluster.backoff_ms(partition_state.failed);
+            partition_state.not_before =
+                context.now.at.plus_ms(self.options.fetch_error_backoff_ms.unwrap_or(usual_ms));
             partition_state.failed += 1;
         }
     }
