@@ -113,30 +113,34 @@ impl<O: Kind> ClientConfig<O> {
     }
 
     /// Like [`from_map`](Self::from_map), with the option names and defaults of librdkafka and rust-rdkafka. Keys stay in
-    /// their partitions, and consumers read only committed records.
+    /// their partitions.
     ///
     /// These defaults differ from those of `from_map`:
     ///
     /// | Option | Here | `from_map` |
     /// |---|---|---|
     /// | `partitioner` | `consistent_random` (CRC-32) | murmur2 |
-    /// | `isolation.level` | `read_committed` | `read_uncommitted` |
     /// | `enable.idempotence` | `false`, unless the producer is transactional | `true` |
     /// | `partition.assignment.strategy` | `range,roundrobin` | `range,cooperative-sticky` |
     /// | A consumer's `allow.auto.create.topics` | `false` | `true` |
+    /// | `batch.size`, `message.timeout.ms` | 1000000, 300000 | 16384, 120000 |
+    /// | `queue.buffering.max.messages`, `batch.num.messages` | 100000, 10000 | No limit |
     /// | `client.id`, which quotas may name | `rdkafka` | `vltava` |
     ///
     /// `partitioner` takes all of librdkafka's values. Options that librdkafka lacks, such as `max.poll.records`, work
     /// too. These differences from librdkafka 2.16 remain:
     ///
-    /// - Each of its options is accepted at its default value, which has no effect if there is no equivalent. Any other
-    ///   value of a consumer option is an error in a producer.
-    /// - Buffers and batches are limited in bytes, so `queue.buffering.max.messages`, `batch.num.messages` and
-    ///   `queued.min.messages` have no equivalent. `queued.max.messages.kbytes` caps `fetch.max.bytes`.
-    /// - `socket.timeout.ms` and `request.timeout.ms` are one limit, and so are `topic.metadata.refresh.interval.ms`
-    ///   and `metadata.max.age.ms`. If you change both, the lower value applies.
-    /// - `check.crcs` and `socket.keepalive.enable` default to `true`, `batch.size` to 16384 and `max.in.flight` to 5.
-    ///   Records without a key change their partition after each batch.
+    /// - Each of its options is accepted at its default value. Another value is an error if there is no equivalent, as for
+    ///   `enable.ssl.certificate.verification`. An option for another type of client is ignored, as it is there.
+    /// - Options that only tune librdkafka's internals are accepted and change nothing, such as `queued.min.messages` and
+    ///   `fetch.queue.backoff.ms`. So are `debug`, `log_level` and `statistics.interval.ms`: events and metrics are always on.
+    /// - `queue.buffering.max.kbytes` also counts each record's overhead. `queued.max.messages.kbytes` caps
+    ///   `fetch.max.bytes`, and no response may exceed 512 MiB.
+    /// - `send` waits for metadata and buffer space for up to `message.timeout.ms`, and that timeout then starts again.
+    /// - `topic.metadata.refresh.interval.ms` and `metadata.max.age.ms` are one limit. If you change both, the lower
+    ///   value applies.
+    /// - `check.crcs` and `socket.keepalive.enable` default to `true`, `max.in.flight` to 5, and `fetch.error.backoff.ms`
+    ///   to the backoff of retries.
     /// - Certificate and key files are read once. Kerberos uses `sasl.kerberos.keytab` and `sasl.kerberos.principal`
     ///   without running `kinit`.
     ///

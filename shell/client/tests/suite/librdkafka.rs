@@ -3,8 +3,12 @@
 #![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 use crate::harness::*;
+use futures_util::future::join_all;
+use std::collections::BTreeSet;
+use std::time::Duration;
 use vltava_client::{
-    AdminConfig, AutoOffsetReset, ConsumerConfig, Error, Producer, ProducerConfig, ProducerRecord, ShareConsumerConfig,
+    AdminConfig, AutoOffsetReset, ConsumerConfig, Error, ErrorCode, Producer, ProducerConfig, ProducerRecord,
+    ShareConsumerConfig, TrySendError,
 };
 
 #[test]
@@ -47,10 +51,10 @@ fn an_error_names_the_option_as_it_was_given() {
     for option in [
         ("enable.ssl.certificate.verification", "false"),
         ("message.timeout.ms", "soon"),
-        ("fetch.wait.max.ms", "1"),
+        ("batch.num.messages", "0"),
         ("partitioner", "crc"),
         ("topic.blacklist", "a"),
-        ("debug", "all"),
+        ("receive.message.max.bytes", "2000"),
     ] {
         let error = ProducerConfig::from_librdkafka([option]).unwrap_err().to_string();
         assert!(error.contains(option.0), "{error}");
@@ -114,9 +118,119 @@ fn defaults_conflict_with_no_override() {
         .unwrap();
 }
 
+const WITHOUT_EFFECT: &str = "socket.blocking.max.ms topic.metadata.refresh.fast.cnt reconnect.backoff.jitter.ms
+    produce.offset.report broker.version.fallback api.version.fallback.ms message.copy.max.bytes enable.random.seed
+    internal.termination.signal log.queue log.thread.name debug log_level statistics.interval.ms broker.address.ttl
+    coordinator.query.interval.ms";
+
+/// In the order of `parsed`. A compression level needs a codec.
+const WITHOUT_EFFECT_IN: [&str; 4] = [
+    "compression.level",
+    "message.max.bytes max.in.flight max.in.flight.requests.per.connection auto.commit.enable
+     consume.callback.max.messages fetch.queue.backoff.ms queued.min.messages",
+    "message.max.bytes max.in.flight max.in.flight.requests.per.connection",
+    "message.max.bytes max.in.flight max.in.flight.requests.per.connection client.rack allow.auto.create.topics
+     topic.metadata.propagation.max.ms",
+];
+
+#[test]
+fn a_shared_map_gives_each_client_only_its_own_options() {
+    let common =
+        "metadata.broker.list=a log.connection.close=false statistics.interval.ms=5000 debug=broker log_level=3
+        message.max.bytes=2000000 receive.message.max.bytes=200000000 broker.version.fallback=2.0.0";
+    let producing =
+        "queue.buffering.max.messages=500000 batch.num.messages=500 compression.codec=snappy compression.level=0
+        acks=1 linger.ms=20 message.timeout.ms=5000 sticky.partitioning.linger.ms=0 partitioner=murmur2";
+    let consuming = "group.id=a enable.auto.commit=false auto.offset.reset=earliest session.timeout.ms=10000
+        queued.min.messages=1000 fetch.error.backoff.ms=50 fetch.wait.max.ms=100 enable.partition.eof=true";
+    let with = |parts: &[&str]| parsed(&pairs(&parts.join(" ")));
+    let [producer, consumer, _, admin] = with(&[common, producing, consuming]).map(Result::ok);
+    assert_eq!(producer.unwrap(), with(&[common, producing])[0].clone().unwrap());
+    assert_eq!(consumer.unwrap(), with(&[common, consuming])[1].clone().unwrap());
+    assert_eq!(admin.unwrap(), with(&[common])[3].clone().unwrap());
+}
+
+#[test]
+fn a_producer_derives_its_limits_as_librdkafka_does() {
+    for (given, expected) in [
+        ("", "batch_bytes: 1000000, batch_records_max: 10000,"),
+        ("", "buffer_records_max: 100000, ack_timeout_ms: Some(30000),"),
+        ("message.max.bytes=5000", "batch_bytes: 5000,"),
+        ("linger.ms=50", "sticky_linger_ms: Some(100),"),
+        ("request.timeout.ms=100", "request_timeout_ms: 60000,"),
+        ("request.timeout.ms=100 socket.timeout.ms=900", "ack_timeout_ms: Some(100),"),
+        ("message.timeout.ms=5000", "delivery_timeout_ms: 5000, block_ms_max: 5000,"),
+        ("message.timeout.ms=5000 max.block.ms=7", "block_ms_max: 7,"),
+        ("transactional.id=a transaction.timeout.ms=10000", "delivery_timeout_ms: 10000,"),
+        ("compression.codec=gzip compression.level=12", "codec: (Gzip, 9),"),
+    ] {
+        let config = format!("{:?}", ProducerConfig::from_librdkafka(pairs(given)));
+        assert!(config.contains(expected), "{given}: {config}");
+    }
+}
+
+fn start(bootstrap: &str, options: &str) -> Result<Producer, Error> {
+    Producer::new(ProducerConfig::from_librdkafka([vec![("bootstrap.servers", bootstrap)], pairs(options)].concat())?)
+}
+
+#[test]
+fn the_queue_is_limited_in_records() {
+    run(async {
+        let producer = start(&crate::fake::broker(|_, _| None).await, "queue.buffering.max.messages=3")?;
+        let is_full = |_| matches!(producer.try_send(ProducerRecord::new("t", "a")), Err(TrySendError::Full(_)));
+        assert_eq!(Vec::from_iter((0..4).map(is_full)), [false, false, false, true]);
+        assert!(producer.close_within(Duration::ZERO).await.is_err());
+        Ok(())
+    });
+}
+
+#[test]
+fn a_batch_is_limited_in_records_and_does_not_linger_when_full() {
+    with_cluster(async |bootstrap| {
+        let producer = start(&bootstrap, "batch.num.messages=5 linger.ms=200000")?;
+        let stored = in_time(join_all((0..20).map(|_| producer.deliver(record(0, "a"))))).await;
+        assert!(stored.iter().all(Result::is_ok), "{stored:?}");
+        assert_eq!(producer.metrics().batches_sent, 4);
+        Ok(())
+    });
+}
+
+#[test]
+fn records_without_a_key_stick_to_a_partition_for_a_time() {
+    with_cluster(async |bootstrap| {
+        for (linger_ms, partitions) in [(0, 2), (900_000, 1)] {
+            let producer = start(&bootstrap, &format!("sticky.partitioning.linger.ms={linger_ms} batch.size=1000"))?;
+            let stored = join_all((0..200).map(|_| producer.deliver(ProducerRecord::new(topic(), vec![0; 100])))).await;
+            assert_eq!(BTreeSet::from_iter(stored.into_iter().map(|it| it.unwrap().partition)).len(), partitions);
+        }
+        Ok(())
+    });
+}
+
+#[test]
+fn records_for_a_missing_topic_fail_after_the_propagation_time() {
+    with_cluster(async |bootstrap| {
+        let producer = start(&bootstrap, "allow.auto.create.topics=false topic.metadata.propagation.max.ms=100")?;
+        let missing = || ProducerRecord::new(format!("{}-missing", topic()), "a");
+        let (accepted, sent) = (producer.try_send(missing())?, producer.send(missing()));
+        let errors = in_time(async { [sent.await.map(drop), accepted.await.map(drop)] }).await;
+        assert_eq!(errors.map(|it| it.unwrap_err().code()), [Some(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION); 2]);
+        Ok(())
+    });
+}
+
 #[test]
 fn another_value_has_an_effect_or_is_refused() {
+    let names = Vec::from_iter(defaults().into_iter().map(|(name, _)| name));
+    let position = |name: &str| names.iter().position(|known| *known == name).unwrap();
+    let is_between = |name, first, last| (position(first)..=position(last)).contains(&position(name));
     for (name, default) in defaults() {
+        // CONFIGURATION.md groups the options by the type of client.
+        let of_consumers = is_between(name, "group.id", "share.acknowledgement.mode") && name != "client.rack"
+            || is_between(name, "auto.commit.enable", "consume.callback.max.messages");
+        let of_producers = is_between(name, "transactional.id", "sticky.partitioning.linger.ms")
+            && !name.starts_with("retry.backoff")
+            || is_between(name, "request.required.acks", "compression.level");
         let other = match (default, default.parse::<i64>()) {
             ("true", _) => "false".to_owned(),
             ("false", _) => "true".to_owned(),
@@ -127,6 +241,9 @@ fn another_value_has_an_effect_or_is_refused() {
             let with = |value| parsed(&[pairs(base), vec![(name, value)]].concat())[client].clone();
             // Metrics are never pushed, and a producer uses its rack only with partitioner.rack.aware.
             let is_met = name == "enable.metrics.push" || (name, client) == ("client.rack", 0);
+            let is_ignored = of_consumers && [0, 3].contains(&client) || of_producers && client != 0;
+            let is_listed = |list: &str| list.split_whitespace().any(|listed| listed == name);
+            let is_met = is_met || is_ignored || is_listed(WITHOUT_EFFECT) || is_listed(WITHOUT_EFFECT_IN[client]);
             assert!(is_met || with(&other) != with(default) || other == default, "{name}={other} in client {client}");
         }
     }
@@ -166,7 +283,7 @@ fn errors_suggest_a_fix_and_hide_secrets() {
     for (given, expected) in [
         ("mesage.timeout.ms=1", "did you mean message.timeout.ms?"),
         ("go.events.channel.size=1", "unknown option go.events.channel.size: remove it"),
-        ("batch.num.messages=1", "set batch.size"),
+        ("queue.buffering.backpressure.threshold=2", "set max.in.flight"),
         ("sasl.oauthbearer.assertion.private.key.passphrase=hidden", "only at its default value"),
         ("security.protocol=sasl_plaintext sasl.mechanism=PLAIN sasl.kerberos.keytab=a", "keytab does not apply"),
     ] {

@@ -1,9 +1,10 @@
 //! Translates librdkafka's option names, values and defaults. Any other option keeps its meaning from the table.
 
 pub(super) mod catalog;
+mod ignored;
 
 use super::value::{choice, number};
-use super::{CONSUMER, PRODUCER, Settings, table, unknown};
+use super::{ADMIN, CONSUMER, PRODUCER, Settings, table, unknown};
 use crate::LibrdkafkaPartitioner;
 use crate::connector::Family;
 use client::{Codec, GroupProtocol};
@@ -46,28 +47,33 @@ const DEFAULTS: &[(&str, &str)] = &[
     ("isolation.level", "read_committed"),
     ("max.request.size", "1000000"),
     ("buffer.memory", "1073741824"),
+    ("batch.size", "1000000"),
     ("delivery.timeout.ms", "300000"),
 ];
+
+/// The defaults of a producer's options that the table lacks, or has with another meaning.
+const PRODUCER_DEFAULTS: &[(&str, &str)] = &[
+    ("queue.buffering.max.messages", "100000"),
+    ("batch.num.messages", "10000"),
+    ("request.timeout.ms", "30000"),
+    ("topic.metadata.propagation.max.ms", "30000"),
+];
+const SOCKET_TIMEOUT_MS_DEFAULT: u64 = 60_000;
 
 /// What to use instead of the options with these prefixes, where they have no equivalent.
 const ALTERNATIVES: &[(&str, &str)] = &[
     ("api.version.", "versions are always negotiated, so remove it"),
-    ("broker.version.", "versions are always negotiated, so remove it"),
     ("enable.ssl.certificate.verification", "set ssl.ca.location"),
     ("https.ca.", "add the CA to ssl.ca.location"),
     ("sasl.oauthbearer.", "use `token_supplier`"),
     ("enable.sasl.oauthbearer.", "use `token_supplier`"),
-    ("statistics.interval.ms", "read `metrics` and `broker_stats`"),
-    ("debug", "subscribe to the `tracing` events"),
     ("log", "subscribe to the `tracing` events"),
-    ("queue.buffering.max.messages", "set queue.buffering.max.kbytes"),
-    ("batch.num.messages", "set batch.size"),
-    ("sticky.partitioning.linger.ms", "set batch.size"),
-    ("queued.min.messages", "set queued.max.messages.kbytes"),
+    ("queue.buffering.backpressure.threshold", "set max.in.flight"),
+    ("delivery.report.only.error", "ignore the successes in the callback of `send_with`"),
     ("receive.message.max.bytes", "set fetch.max.bytes"),
     ("fetch.error.backoff.ms", "set retry.backoff.ms"),
     ("topic.metadata.refresh.fast.", "set retry.backoff.ms"),
-    ("topic.metadata.propagation.max.ms", "set max.block.ms"),
+    ("topic.metadata.propagation.max.ms", "a consumer waits until its topics exist, so remove it"),
     ("auto.commit.enable", "set enable.auto.commit"),
 ];
 
@@ -80,6 +86,12 @@ pub(super) fn parse(clients: u8, options: &[(String, String)]) -> Result<Setting
     for (name, value) in DEFAULTS.iter().filter(|(name, _)| applies(name)) {
         settings.set(clients, name, value)?;
     }
+    if clients == PRODUCER {
+        PRODUCER_DEFAULTS.iter().try_for_each(|(name, value)| set(&mut settings, clients, name, value))?;
+    }
+    if clients != ADMIN {
+        settings.cluster.request_timeout_ms = SOCKET_TIMEOUT_MS_DEFAULT;
+    }
     settings.given.clear();
     settings.producer.partitioning = LibrdkafkaPartitioner::default().into();
     let is_last = |index: &usize| options[index + 1..].iter().all(|(later, _)| *later != options[*index].0);
@@ -87,7 +99,14 @@ pub(super) fn parse(clients: u8, options: &[(String, String)]) -> Result<Setting
     ordered.sort_by_key(|(name, _)| DEPENDENT.contains(&name.as_str()));
     for (name, value) in ordered {
         let value = catalog::normalized(name, value);
-        if catalog::is_default(name, value) {
+        let is_default = catalog::is_default(name, value);
+        if ignored::is_for_others(clients, name) {
+            if !is_default {
+                tracing::warn!("{name} does not apply to this type of client, and is ignored as in librdkafka");
+            }
+        } else if ignored::has_no_effect(clients, name, value) {
+            continue;
+        } else if is_default {
             set_default(&mut settings, clients, name, value);
         } else if is_in_table(name) || catalog::names().any(|known| known == name) {
             let with_name = |why: String| if why.contains(name) { why } else { format!("{name}: {why}") };
@@ -147,8 +166,23 @@ fn set(settings: &mut Settings, clients: u8, name: &str, value: &str) -> Result<
             let bytes = number(value, 1..=i32::MAX >> 10)? << 10;
             settings.consumer.fetch_bytes_max = settings.consumer.fetch_bytes_max.min(bytes);
         }
-        // No limit on the count, as here.
-        "queue.buffering.max.messages" if clients == PRODUCER && value == "0" => {}
+        "fetch.error.backoff.ms" if clients == CONSUMER => {
+            settings.consumer.fetch_error_backoff_ms = Some(number(value, 0..=300_000)?);
+        }
+        "queue.buffering.max.messages" => {
+            settings.producer.buffer_records_max =
+                if value == "0" { usize::MAX } else { number(value, 1..=usize::MAX)? };
+        }
+        "batch.num.messages" => settings.producer.batch_records_max = number(value, 1..=1_000_000)?,
+        "sticky.partitioning.linger.ms" => settings.producer.sticky_linger_ms = Some(number(value, 0..=900_000)?),
+        // Only the broker enforces it.
+        "request.timeout.ms" if clients == PRODUCER => {
+            settings.producer.ack_timeout_ms = Some(number(value, 1..=900_000)?);
+        }
+        "topic.metadata.propagation.max.ms" if clients == PRODUCER => {
+            settings.producer.missing_topic_ms_max = Some(number(value, 0..=3_600_000)?);
+        }
+        "log.connection.close" => settings.dialer.hides_disconnects = !boolean()?,
         "socket.nagle.disable" => settings.dialer.tcp.nodelay = boolean()?,
         "broker.address.family" => {
             settings.dialer.tcp.family =
@@ -171,10 +205,10 @@ fn set(settings: &mut Settings, clients: u8, name: &str, value: &str) -> Result<
             settings.security.sasl.kerberos_principal.get_or_insert_with(|| "kafkaclient".to_owned());
             settings.given.insert("sasl.kerberos.keytab");
         }
-        "compression.level" if clients == PRODUCER => match settings.producer.codec.0 {
-            _ if value == "-1" => {}
-            Codec::None | Codec::Snappy => return Err(format!("{name} requires gzip, lz4 or zstd")),
-            codec @ (Codec::Gzip | Codec::Lz4 | Codec::Zstd) => {
+        "compression.level" => match (settings.producer.codec.0, number(value, -1..=22)?) {
+            (_, -1) | (Codec::None | Codec::Snappy, _) | (Codec::Lz4, 0) => {}
+            (Codec::Gzip, level) => settings.set(clients, "compression.gzip.level", &level.min(9).to_string())?,
+            (codec @ (Codec::Lz4 | Codec::Zstd), _) => {
                 settings.set(clients, &format!("compression.{codec}.level"), value)?;
             }
         },
@@ -253,10 +287,19 @@ fn adjust(settings: &mut Settings, clients: u8) -> Result<(), String> {
     if sasl.kerberos_service.is_empty() && sasl.jaas.0.is_empty() && sasl.jaas_file.is_empty() {
         sasl.kerberos_service = "kafka".to_owned();
     }
-    // librdkafka allows a delivery timeout below the request timeout.
-    if given.contains("delivery.timeout.ms") {
+    producer.batch_bytes = producer.batch_bytes.min(producer.request_bytes_max);
+    producer.sticky_linger_ms.get_or_insert(producer.linger_ms.saturating_mul(2));
+    if producer.transactional_id.is_some() {
+        producer.delivery_timeout_ms = producer.delivery_timeout_ms.min(producer.transaction_timeout_ms);
+    }
+    if clients == PRODUCER {
+        // librdkafka allows a delivery timeout below the request timeout.
         let left_ms = producer.delivery_timeout_ms.saturating_sub(producer.linger_ms).max(1);
         cluster.request_timeout_ms = cluster.request_timeout_ms.min(left_ms);
+    }
+    // In librdkafka, a record waits for its topic's metadata until its delivery timeout.
+    if !given.contains("max.block.ms") {
+        producer.block_ms_max = producer.delivery_timeout_ms;
     }
     const STRATEGY: &str = "partition.assignment.strategy";
     if clients == CONSUMER && group.protocol == GroupProtocol::Classic && !given.contains(STRATEGY) {
