@@ -203,6 +203,16 @@ impl<E: Engine> Owner<E> {
         Ok(done)
     }
 
+    /// Returns a function that reads the engine and whether it has stopped. It does not keep the engine running.
+    #[cfg(feature = "metrics")]
+    pub fn observer<R>(&self, read: fn(&E) -> R) -> impl Fn() -> (R, bool) + Send + use<E, R> {
+        let inner = self.0.clone();
+        move || {
+            let held = lock(&inner.held);
+            (read(&held.engine), held.has_ended)
+        }
+    }
+
     pub fn last_problem(&self) -> Option<String> {
         lock(&self.0.last_problem).problem.clone()
     }

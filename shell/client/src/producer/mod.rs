@@ -82,7 +82,12 @@ impl Producer {
         let progress = Arc::new(Notify::new());
         let block = Duration::from_millis(options.block_ms_max);
         let drop_timeout = Duration::from_millis(options.drop_timeout_ms);
+        #[cfg(feature = "metrics")]
+        let publisher = telemetry::metrics::Publisher::new(&options.cluster, None);
         let shared = Owner::start(ProducerState::new(options, progress.clone()), clock, dialer, thread);
+        #[cfg(feature = "metrics")]
+        publisher
+            .start(&shared, |state| telemetry::metrics::of_producer(&state.metrics(), state.engine.broker_stats()));
         let last_handle = Arc::new(LastHandle::new(&shared, drop_timeout));
         Producer { shared, progress, block, last_handle, origin: || Origin::Task(tokio::task::try_id()) }
     }

@@ -1,7 +1,9 @@
-//! The hooks through which the producer and the consumer record spans.
+//! The hooks through which the producer and the consumer record spans, and the publication of metrics.
 
 #[cfg(not(feature = "opentelemetry"))]
 mod disabled;
+#[cfg(feature = "metrics")]
+pub(crate) mod metrics;
 #[cfg(feature = "opentelemetry")]
 pub(crate) mod propagation;
 #[cfg(feature = "opentelemetry")]
