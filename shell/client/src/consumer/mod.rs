@@ -98,11 +98,17 @@ impl Consumer {
     pub(crate) fn start(options: ConsumerOptions, client: Client, thread: Arc<IoThread>) -> Consumer {
         let wakeup = Arc::new(Notify::new());
         let read_committed = options.read_committed;
+        #[cfg(feature = "metrics")]
+        let publisher =
+            crate::telemetry::metrics::Publisher::new(&options.cluster, options.group.as_ref().map(|it| &it.id));
         let state = ConsumerState::new(options, wakeup.clone());
         let group = state.group.clone();
         let (clock, dialer) = client.parts();
+        let shared = Owner::start(state, clock, dialer, thread);
+        #[cfg(feature = "metrics")]
+        publisher.start(&shared, |state| crate::telemetry::metrics::of_consumer(&state.engine));
         Consumer {
-            shared: Owner::start(state, clock, dialer, thread),
+            shared,
             wakeup,
             role: Role::Application,
             callback: PendingCallback::default(),

@@ -82,7 +82,11 @@ impl ShareConsumer {
         let thread = IoThread::start("vltava-share")?;
         let wakeup = Arc::new(Notify::new());
         let api_timeout = Duration::from_millis(options.cluster.api_timeout_ms);
+        #[cfg(feature = "metrics")]
+        let publisher = crate::telemetry::metrics::Publisher::new(&options.cluster, Some(&options.group_id));
         let shared = Owner::start(ShareState::new(options, wakeup.clone()), clock, dialer, thread);
+        #[cfg(feature = "metrics")]
+        publisher.start(&shared, |state| crate::telemetry::metrics::of_share_consumer(&state.engine));
         Ok(ShareConsumer { shared, wakeup, polling: Mutex::new(()), api_timeout })
     }
 
