@@ -1,5 +1,8 @@
-//! Follows traces through a broker with the client's `opentelemetry` feature. After `cargo build`, run
+//! Tests the client's features `opentelemetry` and `metrics` with a broker. After `cargo build`, run
 //! `cargo test -p vltava -p vltava-telemetry-tests --features sdk --test telemetry`.
+
+#[path = "telemetry/recorder.rs"]
+mod recorder;
 
 use opentelemetry::context::FutureExt;
 use opentelemetry::trace::{SpanId, SpanKind, Status, TraceContextExt, TracerProvider};
