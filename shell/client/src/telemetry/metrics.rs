@@ -108,10 +108,12 @@ impl Publisher {
                 tokio::time::sleep(INTERVAL).await;
                 let (sample, has_ended) = observe();
                 self.publish_counters(&sample);
+                let mut gauges = self.gauges_of(&sample);
                 if has_ended {
-                    return self.publish_gauges(BTreeMap::new());
+                    gauges.values_mut().for_each(|value| *value = 0);
+                    return self.publish_gauges(gauges);
                 }
-                self.publish_gauges(self.gauges_of(&sample));
+                self.publish_gauges(gauges);
             }
         });
     }
