@@ -63,6 +63,18 @@ fn errors_of_leaders() {
 }
 
 #[test]
+fn a_failed_fetch_waits_for_its_own_backoff() {
+    let mut fake = Fake::subscribed(ConsumerOptions { fetch_error_backoff_ms: Some(5000), ..member(Assignor::Range) });
+    (fake.error, fake.fails_once) = (Some((ApiKey::Fetch, E::NOT_LEADER_OR_FOLLOWER)), true);
+    run(&mut fake, 400);
+    fake.log = 0..6;
+    run(&mut fake, 3000);
+    assert!(fake.error.is_none() && fake.engine.position(&partition_a0()) < Some(Offset(6)));
+    run(&mut fake, 3000);
+    assert_eq!(fake.engine.position(&partition_a0()), Some(Offset(6)));
+}
+
+#[test]
 fn errors_of_discovery() {
     check(ApiKey::Metadata, &Vec::from_iter(error_codes::all()), &[]);
     check(ApiKey::FindCoordinator, &[], &[]);
