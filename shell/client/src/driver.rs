@@ -203,6 +203,16 @@ impl<E: Engine> Owner<E> {
         Ok(done)
     }
 
+    /// Returns a function that reads the engine and whether it has stopped. It does not keep the engine running.
+    #[cfg(feature = "metrics")]
+    pub fn observer<R>(&self, read: fn(&E) -> R) -> impl Fn() -> (R, bool) + Send + use<E, R> {
+        let inner = self.0.clone();
+        move || {
+            let held = lock(&inner.held);
+            (read(&held.engine), held.has_ended)
+        }
+    }
+
     pub fn last_problem(&self) -> Option<String> {
         lock(&self.0.last_problem).problem.clone()
     }
@@ -401,7 +411,9 @@ impl<E: Engine> Driver<E> {
     fn on_problem(&mut self, engine: &mut E, address: String, why: &str, cause: Cause) {
         let problem = format!("{address}: {why}");
         engine.on_problem(&address, &problem, cause);
-        self.unlogged.push((address, Err(why.to_owned())));
+        if !(self.dialer.hides_disconnects && cause == (Cause::ClosedByPeer { may_lack_security: false })) {
+            self.unlogged.push((address, Err(why.to_owned())));
+        }
         let is_rate_limited = cause == Cause::Denied && why.contains(MSK_CONNECTION_RATE_EXCEEDED);
         *lock(&self.inner.last_problem) = LastProblem { problem: Some(problem), cause, is_rate_limited };
     }
