@@ -27,7 +27,7 @@
 //!
 //! Each producer and consumer has an I/O thread, and admin clients share one. Heartbeats and retries therefore continue
 //! while the application blocks, and the futures work on any executor. Dropping a client closes its connections once
-//! pending work finishes, or after 30 seconds.
+//! pending work finishes, or after 30 seconds. Dropping a [`Producer`] first blocks until its records are delivered.
 //!
 //! This crate provides the I/O. The protocol is implemented by the deterministic state machines in
 //! `vltava-client-engine`.

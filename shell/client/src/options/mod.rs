@@ -157,7 +157,7 @@ impl<O: Kind> ClientConfig<O> {
     /// | `store_offset_from_message` | `store_offset(&partition, record.offset)` |
     /// | `commit_consumer_state` | `commit_sync` |
     /// | `split_partition_queue` | `next_partition` |
-    /// | `pre_rebalance`, `post_rebalance` | `RebalanceListener` |
+    /// | `pre_rebalance`, `post_rebalance` | `Consumer::on_rebalance` |
     /// | The `stats` callback | `metrics`, and `broker_stats` for each broker |
     /// | The `log` callback, `debug` | `tracing` events under `vltava_client` |
     ///
