@@ -1,7 +1,6 @@
 //! Tests the client's features `opentelemetry` and `metrics` with a broker. After `cargo build`, run
 //! `cargo test -p vltava -p vltava-telemetry-tests --features sdk --test telemetry`.
 
-#[path = "telemetry/recorder.rs"]
 mod recorder;
 
 use opentelemetry::context::FutureExt;
@@ -97,10 +96,10 @@ async fn next(consumer: &Consumer) -> Result<ConsumedRecord, Error> {
 
 #[test]
 fn the_guide_shows_the_code_of_these_tests() {
-    let page = include_str!("../../../docs/clients.md");
+    let page = include_str!("../../../../docs/clients.md");
     let (_, section) = page.split_once("### Distributed tracing").expect("the page has this section");
     let blocks = Vec::from_iter(section.split("```").filter_map(|it| it.strip_prefix("rust")));
-    assert!(!blocks.is_empty() && blocks.iter().all(|block| include_str!("telemetry.rs").contains(block)));
+    assert!(!blocks.is_empty() && blocks.iter().all(|block| include_str!("main.rs").contains(block)));
 }
 
 #[test]
