@@ -83,6 +83,7 @@ impl Consumer {
     }
 
     /// Commits offsets without waiting or retrying. `done` receives the result on the I/O thread, and must not block.
+    /// Commits that outpace the coordinator are merged into one request, in which each partition's last offset wins.
     pub fn commit_async<P: Into<OffsetAndMetadata>>(
         &self,
         offsets: BTreeMap<TopicPartition, P>,

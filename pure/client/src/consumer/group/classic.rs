@@ -40,7 +40,7 @@ impl Group {
         if !partitions.is_empty() {
             return self.revoke(context, partitions);
         }
-        self.phase = Phase::Committing;
+        self.begin_committing();
         if self.commits.is_empty() {
             self.join(context, node);
         }

@@ -3,19 +3,17 @@
 use super::responses::cause_of;
 use super::{Group, Phase};
 use crate::admin::ApiError;
-use crate::cluster::{Failure, Outcome, Target};
+use crate::cluster::{Cluster, Failure, Outcome, Target};
 use crate::consumer::buffer::Position;
 use crate::consumer::fetcher::{Fetcher, Mode};
 use crate::consumer::offsets::{self, Commit, OffsetAndMetadata};
 use crate::consumer::{CommitError, ConsumerEvent, Context, TopicPartition};
 use std::collections::{BTreeMap, BTreeSet};
-use types::{ErrorCode, Instant, NodeId, Offset};
+use types::{ErrorCode, Instant, NodeId, Offset, PartitionIndex};
 use wire::*;
 
 /// The most commits that may wait for coordinator discovery.
 const HELD_COMMITS_MAX: usize = 100;
-/// With this many commits in flight, a periodic one waits, so that they do not pile up before a slow coordinator.
-const IN_FLIGHT_MAX: usize = 5;
 
 impl Group {
     /// Auto-commits the positions of a manual assignment before it is replaced.
@@ -26,7 +24,7 @@ impl Group {
     }
 
     pub fn open_commits(&self) -> Vec<BTreeMap<TopicPartition, Offset>> {
-        self.commits.values().chain(self.held.iter().map(|(commit, _)| commit)).map(Commit::offsets).collect()
+        self.commits.iter().chain(self.held.iter().map(|(commit, _)| commit)).map(Commit::offsets).collect()
     }
 
     pub fn commit(&mut self, context: &mut Context, commit: Commit) {
@@ -49,7 +47,7 @@ impl Group {
 
     pub(super) fn auto_commit_if_due(&mut self, context: &mut Context, node: NodeId, fetcher: &Fetcher) {
         let may_commit = self.is_polled || fetcher.mode != Mode::Polled && !self.has_new_partitions;
-        if may_commit && self.commits.len() < IN_FLIGHT_MAX && context.now.at >= self.next_auto_commit {
+        if may_commit && context.now.at >= self.next_auto_commit && self.commits.has_room_for_periodic() {
             self.auto_commit(context, node, fetcher);
         }
     }
@@ -74,24 +72,53 @@ impl Group {
     /// A retried automatic commit must not overwrite a newer commit.
     fn overtake(&mut self, offsets: &BTreeMap<TopicPartition, OffsetAndMetadata>) {
         types::mark!("held-auto-commit-overtaken", self.held.iter().any(|(commit, _)| commit.number.is_none()));
-        let open = self.commits.values_mut().chain(self.held.iter_mut().map(|(commit, _)| commit));
+        let open = self.commits.iter_mut().chain(self.held.iter_mut().map(|(commit, _)| commit));
         for older in open.filter(|commit| commit.number.is_none()) {
             older.overtaken.extend(offsets.keys().cloned());
         }
     }
 
     pub(super) fn send_commit(&mut self, context: &mut Context, node: NodeId, commit: Commit) {
+        if let Some(commit) = self.commits.admit(commit) {
+            self.send_merged(context, node, vec![commit]);
+        }
+    }
+
+    /// Sends the queued commits now, ahead of whatever follows.
+    pub(super) fn send_queued(&mut self, context: &mut Context, node: NodeId) {
+        let commits = self.commits.take_queued();
+        if !commits.is_empty() {
+            self.send_merged(context, node, commits);
+        }
+    }
+
+    /// Sends commits in one request. The last offset of each partition wins.
+    fn send_merged(&mut self, context: &mut Context, node: NodeId, commits: Vec<Commit>) {
+        let mut merged = BTreeMap::new();
+        merged.extend(commits.iter().flat_map(|commit| commit.offsets.clone()));
         let request = OffsetCommitRequest {
             group_id: self.options.id.clone(),
             generation_id_or_member_epoch: self.generation,
             member_id: self.member_id.clone(),
             group_instance_id: self.options.instance_id.clone(),
             retention_time_ms: -1,
-            topics: offsets::topics(context.cluster, &commit.offsets),
+            topics: offsets::topics(context.cluster, &merged),
             ..Default::default()
         };
         let call = context.cluster.call(context.now.at, Target::Coordinator(node), request);
-        self.commits.insert(call, commit);
+        self.commits.on_sent(call, commits);
+    }
+
+    pub(super) fn begin_committing(&mut self) {
+        self.phase = Phase::Committing;
+        self.commits.await_all();
+    }
+
+    /// Whether the rebalance may continue. No heartbeat is sent until then, and the application may keep committing the
+    /// partitions that it retains, so it cannot always wait until no commit is open.
+    pub(super) fn has_committed(&self) -> bool {
+        let is_urgent = self.commits.is_congested() || self.session.halfway_at() <= self.now;
+        self.commits.is_empty() || is_urgent && !self.commits.has_awaited()
     }
 
     /// Fetches the committed offsets of newly assigned partitions.
@@ -131,8 +158,35 @@ impl Group {
         if code.is_ok() && !self.awaiting_offsets.is_empty() { ErrorCode::COORDINATOR_LOAD_IN_PROGRESS } else { code }
     }
 
-    pub(super) fn committed(&mut self, context: &mut Context, fetcher: &mut Fetcher, commit: Commit, result: &Outcome) {
-        let code = cause_of(result);
+    pub(super) fn on_commit_response(
+        &mut self,
+        context: &mut Context,
+        fetcher: &mut Fetcher,
+        commits: Vec<Commit>,
+        result: &Outcome,
+    ) {
+        for commit in commits {
+            let code = cause_for(&commit, context.cluster, result);
+            self.committed(context, fetcher, commit, code);
+        }
+        match self.coordinator {
+            _ if !self.commits.is_due() => {}
+            Some(node) => self.send_queued(context, node),
+            None => {
+                for commit in self.commits.cancel_queued() {
+                    self.committed(context, fetcher, commit, Err(Failure::NotSent));
+                }
+            }
+        }
+    }
+
+    fn committed(
+        &mut self,
+        context: &mut Context,
+        fetcher: &mut Fetcher,
+        commit: Commit,
+        code: Result<ErrorCode, Failure>,
+    ) {
         let result = match code {
             Ok(ErrorCode::NONE) => Ok(()),
             Ok(code) => Err(CommitError::Refused(code)),
@@ -176,4 +230,19 @@ impl Group {
             self.on_result(context, fetcher, code);
         }
     }
+}
+
+/// As `cause_of`, without the errors of partitions that only the other commits of the request contain.
+fn cause_for(commit: &Commit, cluster: &Cluster, result: &Outcome) -> Result<ErrorCode, Failure> {
+    let Ok(Response::OffsetCommit(response)) = result else { return cause_of(result) };
+    for topic in &response.topics {
+        let by_id = || cluster.topic_by_id(topic.topic_id).map(|known| &known.name);
+        let name = Some(&topic.name).filter(|name| !name.is_empty()).or_else(by_id);
+        let is_own =
+            |index| name.is_none_or(|name| commit.offsets.contains_key(&(name.clone(), PartitionIndex(index))));
+        if let Some(failed) = topic.partitions.iter().find(|it| !it.error_code.is_ok() && is_own(it.partition_index)) {
+            return Ok(failed.error_code);
+        }
+    }
+    Ok(ErrorCode::NONE)
 }

@@ -55,7 +55,7 @@ impl Group {
             Phase::Unjoined if self.is_polled && self.is_subscribed() => {
                 return self.send_join_heartbeat(context, node);
             }
-            Phase::Committing if self.commits.is_empty() => {
+            Phase::Committing if self.has_committed() => {
                 self.phase = Phase::Stable;
                 self.reconcile(context, node, fetcher);
             }
@@ -86,6 +86,8 @@ impl Group {
     }
 
     fn send_join_heartbeat(&mut self, context: &mut Context, node: NodeId) {
+        // Those of a manual assignment, which carry no member id.
+        self.send_queued(context, node);
         self.heartbeats.forget();
         // Version 0, which brokers before Kafka 4.0 use, has no patterns, and the coordinator assigns the member id.
         let version = context.cluster.version(ApiKey::ConsumerGroupHeartbeat);

@@ -7,6 +7,7 @@ mod classic;
 mod commits;
 mod expiry;
 mod heartbeats;
+mod pipeline;
 mod responses;
 
 use super::assignor::{Assignor, Members};
@@ -21,6 +22,7 @@ use crate::admin::{AdminRequest, FindCoordinator};
 use crate::cluster::{Call, Failure, Target};
 use expiry::Expired;
 use heartbeats::Heartbeats;
+use pipeline::Pipeline;
 use std::collections::{BTreeMap, BTreeSet};
 use types::{Instant, NodeId, Text};
 use wire::leave_group_request::MemberIdentity;
@@ -108,7 +110,7 @@ pub struct Group {
     session: Session,
     expired: Option<Expired>,
     next_auto_commit: Instant,
-    commits: BTreeMap<Call, Commit>,
+    commits: Pipeline,
     held: Vec<(Commit, Instant)>,
     /// Partitions whose committed offsets are not known yet. `offset_fetch` is the request in flight.
     awaiting_offsets: BTreeSet<TopicPartition>,
@@ -264,7 +266,7 @@ impl Group {
             }
             let partitions = std::mem::take(&mut self.revoking);
             self.unassign(&partitions, fetcher);
-            self.phase = Phase::Committing;
+            self.begin_committing();
         }
     }
 
@@ -359,7 +361,7 @@ impl Group {
             _ if self.uses_consumer_protocol() => self.drive_by_heartbeats(context, node, fetcher),
             Phase::Unjoined if self.is_polled => self.prepare_join(context, node, fetcher),
             Phase::Unjoined | Phase::Revoking => self.heartbeat_if_due(context, node),
-            Phase::Committing if self.commits.is_empty() => self.join(context, node),
+            Phase::Committing if self.has_committed() => self.join(context, node),
             Phase::Assigning(until) => self.plan(context, node, until),
             Phase::Stable => self.drive_stable(context, node, fetcher),
             Phase::Committing | Phase::Joining(_) | Phase::Syncing(_) | Phase::Leaving(_) | Phase::Left => {}
@@ -424,7 +426,7 @@ impl Group {
         }
         if self.generation >= 0 {
             // Sent later, they could overwrite the offsets of the next owner.
-            for (commit, _) in self.held.drain(..) {
+            for commit in self.held.drain(..).map(|(commit, _)| commit).chain(self.commits.cancel_queued()) {
                 let in_doubt = commit.retried_since.map(|_| CommitError::Failed(Failure::TimedOut));
                 commit.done(context.events, Err(in_doubt.unwrap_or(CommitError::NoMember)));
             }
@@ -467,6 +469,7 @@ impl Group {
 
     /// A static member of the classic protocol sends no LeaveGroup, and stays a member.
     fn send_leave(&mut self, context: &mut Context, node: NodeId) -> Option<Call> {
+        self.send_queued(context, node);
         if self.member_id.is_empty() {
             return None;
         }

@@ -35,8 +35,8 @@ impl Group {
             }
             return;
         }
-        if let Some(commit) = self.commits.remove(&call) {
-            return self.committed(context, fetcher, commit, result);
+        if let Some(commits) = self.commits.on_response(call) {
+            return self.on_commit_response(context, fetcher, commits, result);
         }
         if let Some((_, asked_at)) = self.offset_fetch.take_if(|(pending, _)| *pending == call) {
             let code = match result {

@@ -190,6 +190,9 @@ struct Fake {
     /// The hosts that accept connections and requests, but never respond.
     hung: Vec<&'static str>,
     coordinator: i32,
+    /// How long each commit takes. Later requests on its connection wait in `backlog`, with their due times.
+    commit_ms: u64,
+    backlog: VecDeque<(u64, LinkId, i32, i16, Request)>,
 }
 
 impl Fake {
@@ -229,6 +232,8 @@ impl Fake {
             fails_once: false,
             hung: Vec::new(),
             coordinator: 1,
+            commit_ms: 0,
+            backlog: VecDeque::new(),
         }
     }
 
@@ -251,6 +256,10 @@ impl Fake {
 
     fn serve(&mut self) {
         loop {
+            while let Some((_, link, id, version, request)) = self.backlog.pop_front_if(|next| next.0 <= self.now) {
+                let response = self.respond(request);
+                self.reply(link, id, version, &response);
+            }
             self.take_requests();
             let Some((until, link, id, version, fetch)) = self.held.take() else { return };
             let Some(response) = self.fetch(link, &fetch, until <= self.now) else {
@@ -270,6 +279,7 @@ impl Fake {
                 }
                 Transmit::Close { link, .. } => {
                     self.hosts.remove(&link);
+                    self.backlog.retain(|waiting| waiting.1 != link);
                     self.held.take_if(|held| held.1 == link);
                 }
                 Transmit::Identify { .. } => panic!("no broker in this test requires authentication"),
@@ -280,7 +290,18 @@ impl Fake {
                     let (id, version) = (header.correlation_id, header.request_api_version);
                     let request = Request::decode(key, &mut reader, version).expect("it is one of its version");
                     self.seen.push(key.to_string());
+                    let busy_until = self.backlog.back().filter(|last| last.1 == link).map(|last| last.0);
+                    let takes_ms = if key == ApiKey::OffsetCommit { self.commit_ms } else { 0 };
                     match request {
+                        _ if busy_until.is_some() || takes_ms > 0 => {
+                            self.backlog.push_back((
+                                busy_until.unwrap_or(self.now) + takes_ms,
+                                link,
+                                id,
+                                version,
+                                request,
+                            ));
+                        }
                         _ if self.ignored == Some(key) => {
                             (self.ignored, self.unanswered) = (None, Some((link, id, version, request)))
                         }

@@ -168,3 +168,94 @@ fn leaving_commits_only_what_the_application_has_finished() {
         }
     }
 }
+
+/// Commits each offset, 20 ms apart, while it polls and releases what is revoked. Returns the events.
+fn commit_each(fake: &mut Fake, offsets: std::ops::Range<i64>) -> Vec<ConsumerEvent> {
+    let mut events = Vec::new();
+    for offset in offsets {
+        fake.engine.commit(fake.now(), BTreeMap::from([(partition_a0(), Offset(offset))]));
+        fake.poll();
+        fake.engine.release(fake.now());
+        fake.pass(20);
+        events.extend(fake.events());
+    }
+    events
+}
+
+fn without_auto_commit(mut options: ConsumerOptions) -> ConsumerOptions {
+    options.group.as_mut().expect("it has one").auto_commit_ms = None;
+    options
+}
+
+#[test]
+fn commits_that_outpace_the_coordinator_do_not_end_the_session() {
+    for options in [with_session(6000, member(Assignor::Range)), newer_member()] {
+        let mut fake = reading(without_auto_commit(options));
+        fake.commit_ms = 700;
+        let mut events = commit_each(&mut fake, 0..3000);
+        fake.pass(2000);
+        events.extend(fake.events());
+        assert!(!events.iter().any(|event| matches!(event, ConsumerEvent::Lost { .. })));
+        let succeeded = events.iter().filter_map(|event| match event {
+            ConsumerEvent::Committed { number, result: Ok(()), .. } => *number,
+            _ => None,
+        });
+        assert!(succeeded.eq(0..3000), "each commit has its result, in order");
+        assert_eq!(fake.committed, 2999);
+    }
+}
+
+#[test]
+fn continuous_commits_do_not_hold_up_a_rebalance() {
+    let classic = with_session(6000, member(Assignor::CooperativeSticky));
+    for (options, next) in [(classic, "JoinGroup"), (newer_member(), "7 owns 0")] {
+        let mut fake = reading(without_auto_commit(options));
+        fake.commit_ms = 130;
+        commit_each(&mut fake, 0..100);
+        fake.seen.clear();
+        match next {
+            "JoinGroup" => fake.heartbeat = ErrorCode::REBALANCE_IN_PROGRESS,
+            _ => fake.assigns = false,
+        }
+        let events = commit_each(&mut fake, 100..250);
+        assert!(!events.iter().any(|event| matches!(event, ConsumerEvent::Lost { .. })));
+        assert!(fake.group_requests().contains(next), "{next}");
+    }
+}
+
+#[test]
+fn queued_commits_precede_a_leave_and_do_not_outlive_the_session() {
+    for is_cut_off in [false, true] {
+        let mut fake = reading(without_auto_commit(with_session(6000, member(Assignor::Range))));
+        fake.commit_ms = 500;
+        commit_each(&mut fake, 0..10);
+        fake.seen.clear();
+        if is_cut_off {
+            fake.hung = fake.addresses.to_vec();
+            fake.pass(6000);
+            fake.hung.clear();
+        } else {
+            fake.engine.unsubscribe(fake.now());
+        }
+        fake.pass(10_000);
+        assert_eq!((fake.engine.open_commits(), fake.committed == 9), (vec![], !is_cut_off));
+        let position = |api: &str| fake.seen.iter().position(|seen| seen == api);
+        assert!(is_cut_off || position("OffsetCommit") < position("LeaveGroup"));
+    }
+}
+
+#[test]
+fn merged_commits_fail_only_for_their_own_partitions() {
+    let mut fake = reading(without_auto_commit(member(Assignor::Range)));
+    (fake.commit_ms, fake.commits) = (100, ErrorCode::OFFSET_METADATA_TOO_LARGE);
+    for index in [0, 0, 0, 0, 0, 1, 0] {
+        fake.engine.commit(fake.now(), BTreeMap::from([(("a".into(), PartitionIndex(index)), Offset(1))]));
+    }
+    fake.pass(1000);
+    assert_eq!(fake.group_requests().matches("OffsetCommit").count(), 6);
+    let results = fake.events().into_iter().filter_map(|event| match event {
+        ConsumerEvent::Committed { result, .. } => Some(result.is_ok()),
+        _ => None,
+    });
+    assert_eq!(Vec::from_iter(results), [false, false, false, false, false, true, false]);
+}
