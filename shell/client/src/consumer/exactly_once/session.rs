@@ -109,10 +109,14 @@ impl<'a> Session<'a> {
         // A poll for no records only keeps the membership alive.
         let records_max = if self.polled.is_empty() && !has_new_partitions { usize::MAX } else { 0 };
         self.polled.extend(state.poll_engine(now, records_max).into_iter().map(Run::from));
-        if let Some(interruption) = self.interruption(state) {
+        let interruption = self.interruption(state);
+        // A shutdown commits the partitions that were just adopted. Nothing would fence the membership from before the join.
+        if !matches!(interruption, Some(Interruption::Revoked)) {
+            self.member = state.engine.group_metadata();
+        }
+        if let Some(interruption) = interruption {
             return PollStep::Ready(Step::Interrupt(interruption));
         }
-        self.member = state.engine.group_metadata();
         if self.polled.is_empty() && !state.events.is_empty() {
             return state.next_event();
         }
@@ -298,5 +302,44 @@ impl Run {
 impl From<PartitionRecords> for Run {
     fn from(polled: PartitionRecords) -> Run {
         Run { partition: polled.spot, records: polled.records.into_iter(), end: polled.position }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::options::{ConsumerConfig, ProducerConfig};
+    use client::PartitionIndex;
+
+    fn partition(topic: &str) -> TopicPartition {
+        (topic.to_owned().into(), PartitionIndex(0))
+    }
+
+    /// The session's consumer has the topics `a` and `b` at offset 100, from a broker that never responds.
+    fn with_session(test: impl FnOnce(&mut Session<'_>) -> Result<(), Error>) -> Result<(), Error> {
+        let broker = std::net::TcpListener::bind("127.0.0.1:0").expect("there is a free port");
+        let address = broker.local_addr().expect("it is bound").to_string();
+        let servers = ("bootstrap.servers", address.as_str());
+        let consumer = Consumer::new(ConsumerConfig::from_map([servers, ("group.id", "g")])?)?;
+        consumer.act(|state, now| state.engine.assign(now, ["a", "b"].map(|it| (partition(it), Some(Offset(100))))))?;
+        let transactions = Transactions::new(ProducerConfig::from_map([servers])?, "g", Duration::ZERO)?;
+        test(&mut Session::new(&consumer, transactions, &AtomicBool::new(false)))
+    }
+
+    fn poll(session: &mut Session<'_>) -> Result<PollStep<Step>, Error> {
+        let consumer = session.consumer;
+        consumer.act(|state, now| session.poll(state, now))
+    }
+
+    #[test]
+    fn a_shutdown_commits_new_partitions_with_the_membership_that_owns_them() -> Result<(), Error> {
+        with_session(|session| {
+            session.member = Some(GroupMetadata::without_member("before the join".into()));
+            session.is_stopping.store(true, Ordering::Relaxed);
+            assert!(matches!(poll(session)?, PollStep::Ready(Step::Interrupt(Interruption::Stop(Ok(()))))));
+            assert_eq!(session.progress.uncommitted().len(), 2);
+            assert_eq!(session.member, session.consumer.group_metadata()?);
+            Ok(())
+        })
     }
 }
