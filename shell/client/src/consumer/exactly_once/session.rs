@@ -108,7 +108,7 @@ impl<'a> Session<'a> {
         let has_new_partitions = self.progress.adopt(&state.engine);
         // A poll for no records only keeps the membership alive.
         let records_max = if self.polled.is_empty() && !has_new_partitions { usize::MAX } else { 0 };
-        self.polled.extend(state.poll_engine(now, records_max).into_iter().map(Run::from));
+        self.queue(state.poll_engine(now, records_max));
         let interruption = self.interruption(state);
         // A shutdown commits the partitions that were just adopted. Nothing would fence the membership from before the join.
         if !matches!(interruption, Some(Interruption::Revoked)) {
@@ -128,6 +128,15 @@ impl<'a> Session<'a> {
         }
         self.wake_for_commit(state, now);
         PollStep::Idle
+    }
+
+    /// Notes at once where each partition's records begin, because an abort may come before they are handled.
+    fn queue(&mut self, polled: Vec<PartitionRecords>) {
+        assert!(polled.is_empty() || self.polled.is_empty(), "the records of the last poll are handled first");
+        for run in polled.into_iter().rev().map(Run::from) {
+            self.progress.advance(&run.partition, run.next_offset());
+            self.polled.push_front(run);
+        }
     }
 
     fn interruption(&self, state: &ConsumerState) -> Option<Interruption> {
@@ -158,7 +167,6 @@ impl<'a> Session<'a> {
         E: Into<Box<dyn std::error::Error + Send + Sync>>,
     {
         let Some(mut run) = self.polled.pop_front() else { return Ok(()) };
-        self.progress.advance(&run.partition, run.next_offset());
         while let Some(record) = run.records.next() {
             let span = ProcessSpan::start(self.consumer.group.as_deref(), &run.partition, &record);
             let mut call = pin!(span.in_scope(|| handler(run.partition.clone(), record.clone())));
@@ -309,7 +317,7 @@ impl From<PartitionRecords> for Run {
 mod tests {
     use super::*;
     use crate::options::{ConsumerConfig, ProducerConfig};
-    use client::PartitionIndex;
+    use client::{LeaderEpoch, PartitionIndex, Timestamp, TimestampType};
 
     fn partition(topic: &str) -> TopicPartition {
         (topic.to_owned().into(), PartitionIndex(0))
@@ -339,6 +347,37 @@ mod tests {
             assert!(matches!(poll(session)?, PollStep::Ready(Step::Interrupt(Interruption::Stop(Ok(()))))));
             assert_eq!(session.progress.uncommitted().len(), 2);
             assert_eq!(session.member, session.consumer.group_metadata()?);
+            Ok(())
+        })
+    }
+
+    #[test]
+    fn an_abort_returns_to_the_unhandled_records_of_a_recreated_topic() -> Result<(), Error> {
+        let run = |offset| PartitionRecords {
+            spot: partition("a"),
+            records: vec![ConsumedRecord {
+                offset: Offset(offset),
+                timestamp: Timestamp(0),
+                timestamp_type: TimestampType::CreateTime,
+                leader_epoch: LeaderEpoch::NONE,
+                key: None,
+                value: None,
+                headers: Vec::new(),
+            }],
+            position: Offset(offset + 1),
+            high_watermark: Offset(2),
+            log_start_offset: Offset::ZERO,
+            asked_at: client::Instant(0),
+        };
+        with_session(|session| {
+            let consumer = session.consumer;
+            poll(session)?;
+            session.progress.on_commit();
+            consumer.act(|state, now| state.engine.seek(now, &partition("a"), Ok(Offset(2).into())))?;
+            session.queue(vec![run(0), run(1)]);
+            assert_eq!(session.progress.uncommitted(), [(partition("a"), Offset::ZERO)].into());
+            consumer.act(|state, now| session.progress.rewind(state, now))?;
+            assert_eq!(consumer.position(&partition("a"))?, Some(Offset::ZERO));
             Ok(())
         })
     }
