@@ -54,6 +54,13 @@ impl Progress {
         changed.map(|(id, partition)| (id.clone(), partition.next)).collect()
     }
 
+    /// Whether the group's offsets include the open transaction. It is atomic, so one partition that has advanced is proof.
+    /// The others may have lost their offsets since, with their topic.
+    pub(super) fn is_in(&self, committed: &BTreeMap<TopicPartition, Offset>) -> bool {
+        let mut advanced = self.0.iter().filter(|(_, it)| it.is_committed && it.next != it.start);
+        advanced.any(|(id, it)| committed.get(id) == Some(&it.next)) || *committed == self.uncommitted()
+    }
+
     pub(super) fn on_commit(&mut self) {
         self.0.values_mut().for_each(|partition| (partition.start, partition.is_committed) = (partition.next, true));
     }

@@ -290,7 +290,7 @@ impl<'a> Session<'a> {
         loop {
             match self.consumer.committed(Vec::from_iter(sent.keys().cloned())).await {
                 Err(error) if is_recoverable(&error) => self.consumer.shared.sleep(RETRY_WAIT).await,
-                result => return result.map(|committed| committed == sent),
+                result => return result.map(|committed| self.progress.is_in(&committed)),
             }
         }
     }
@@ -378,6 +378,20 @@ mod tests {
             assert_eq!(session.progress.uncommitted(), [(partition("a"), Offset::ZERO)].into());
             consumer.act(|state, now| session.progress.rewind(state, now))?;
             assert_eq!(consumer.position(&partition("a"))?, Some(Offset::ZERO));
+            Ok(())
+        })
+    }
+
+    #[test]
+    fn a_commit_is_recognized_after_one_of_its_topics_was_deleted() -> Result<(), Error> {
+        with_session(|session| {
+            poll(session)?;
+            session.progress.on_commit();
+            session.progress.advance(&partition("a"), Offset(110));
+            session.progress.advance(&partition("b"), Offset(120));
+            assert!(session.progress.is_in(&[(partition("a"), Offset(110))].into()));
+            assert!(!session.progress.is_in(&[(partition("a"), Offset(100))].into()));
+            assert!(!session.progress.is_in(&[].into()));
             Ok(())
         })
     }
