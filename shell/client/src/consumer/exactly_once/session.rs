@@ -108,11 +108,15 @@ impl<'a> Session<'a> {
         let has_new_partitions = self.progress.adopt(&state.engine);
         // A poll for no records only keeps the membership alive.
         let records_max = if self.polled.is_empty() && !has_new_partitions { usize::MAX } else { 0 };
-        self.polled.extend(state.poll_engine(now, records_max).into_iter().map(Run::from));
-        if let Some(interruption) = self.interruption(state) {
+        self.queue(state.poll_engine(now, records_max));
+        let interruption = self.interruption(state);
+        // A shutdown commits the partitions that were just adopted. Nothing would fence the membership from before the join.
+        if !matches!(interruption, Some(Interruption::Revoked)) {
+            self.member = state.engine.group_metadata();
+        }
+        if let Some(interruption) = interruption {
             return PollStep::Ready(Step::Interrupt(interruption));
         }
-        self.member = state.engine.group_metadata();
         if self.polled.is_empty() && !state.events.is_empty() {
             return state.next_event();
         }
@@ -124,6 +128,15 @@ impl<'a> Session<'a> {
         }
         self.wake_for_commit(state, now);
         PollStep::Idle
+    }
+
+    /// Notes at once where each partition's records begin, because an abort may come before they are handled.
+    fn queue(&mut self, polled: Vec<PartitionRecords>) {
+        assert!(polled.is_empty() || self.polled.is_empty(), "the records of the last poll are handled first");
+        for run in polled.into_iter().rev().map(Run::from) {
+            self.progress.advance(&run.partition, run.next_offset());
+            self.polled.push_front(run);
+        }
     }
 
     fn interruption(&self, state: &ConsumerState) -> Option<Interruption> {
@@ -154,7 +167,6 @@ impl<'a> Session<'a> {
         E: Into<Box<dyn std::error::Error + Send + Sync>>,
     {
         let Some(mut run) = self.polled.pop_front() else { return Ok(()) };
-        self.progress.advance(&run.partition, run.next_offset());
         while let Some(record) = run.records.next() {
             let span = ProcessSpan::start(self.consumer.group.as_deref(), &run.partition, &record);
             let mut call = pin!(span.in_scope(|| handler(run.partition.clone(), record.clone())));
@@ -278,7 +290,7 @@ impl<'a> Session<'a> {
         loop {
             match self.consumer.committed(Vec::from_iter(sent.keys().cloned())).await {
                 Err(error) if is_recoverable(&error) => self.consumer.shared.sleep(RETRY_WAIT).await,
-                result => return result.map(|committed| committed == sent),
+                result => return result.map(|committed| self.progress.is_in(&committed)),
             }
         }
     }
@@ -298,5 +310,89 @@ impl Run {
 impl From<PartitionRecords> for Run {
     fn from(polled: PartitionRecords) -> Run {
         Run { partition: polled.spot, records: polled.records.into_iter(), end: polled.position }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::options::{ConsumerConfig, ProducerConfig};
+    use client::{LeaderEpoch, PartitionIndex, Timestamp, TimestampType};
+
+    fn partition(topic: &str) -> TopicPartition {
+        (topic.to_owned().into(), PartitionIndex(0))
+    }
+
+    /// The session's consumer has the topics `a` and `b` at offset 100, from a broker that never responds.
+    fn with_session(test: impl FnOnce(&mut Session<'_>) -> Result<(), Error>) -> Result<(), Error> {
+        let broker = std::net::TcpListener::bind("127.0.0.1:0").expect("there is a free port");
+        let address = broker.local_addr().expect("it is bound").to_string();
+        let servers = ("bootstrap.servers", address.as_str());
+        let consumer = Consumer::new(ConsumerConfig::from_map([servers, ("group.id", "g")])?)?;
+        consumer.act(|state, now| state.engine.assign(now, ["a", "b"].map(|it| (partition(it), Some(Offset(100))))))?;
+        let transactions = Transactions::new(ProducerConfig::from_map([servers])?, "g", Duration::ZERO)?;
+        test(&mut Session::new(&consumer, transactions, &AtomicBool::new(false)))
+    }
+
+    fn poll(session: &mut Session<'_>) -> Result<PollStep<Step>, Error> {
+        let consumer = session.consumer;
+        consumer.act(|state, now| session.poll(state, now))
+    }
+
+    #[test]
+    fn a_shutdown_commits_new_partitions_with_the_membership_that_owns_them() -> Result<(), Error> {
+        with_session(|session| {
+            session.member = Some(GroupMetadata::without_member("before the join".into()));
+            session.is_stopping.store(true, Ordering::Relaxed);
+            assert!(matches!(poll(session)?, PollStep::Ready(Step::Interrupt(Interruption::Stop(Ok(()))))));
+            assert_eq!(session.progress.uncommitted().len(), 2);
+            assert_eq!(session.member, session.consumer.group_metadata()?);
+            Ok(())
+        })
+    }
+
+    #[test]
+    fn an_abort_returns_to_the_unhandled_records_of_a_recreated_topic() -> Result<(), Error> {
+        let run = |offset| PartitionRecords {
+            spot: partition("a"),
+            records: vec![ConsumedRecord {
+                offset: Offset(offset),
+                timestamp: Timestamp(0),
+                timestamp_type: TimestampType::CreateTime,
+                leader_epoch: LeaderEpoch::NONE,
+                key: None,
+                value: None,
+                headers: Vec::new(),
+            }],
+            position: Offset(offset + 1),
+            high_watermark: Offset(2),
+            log_start_offset: Offset::ZERO,
+            asked_at: client::Instant(0),
+        };
+        with_session(|session| {
+            let consumer = session.consumer;
+            poll(session)?;
+            session.progress.on_commit();
+            consumer.act(|state, now| state.engine.seek(now, &partition("a"), Ok(Offset(2).into())))?;
+            session.queue(vec![run(0), run(1)]);
+            assert_eq!(session.progress.uncommitted(), [(partition("a"), Offset::ZERO)].into());
+            consumer.act(|state, now| session.progress.rewind(state, now))?;
+            assert_eq!(consumer.position(&partition("a"))?, Some(Offset::ZERO));
+            Ok(())
+        })
+    }
+
+    #[test]
+    fn a_commit_is_recognized_after_one_of_its_topics_was_deleted() -> Result<(), Error> {
+        with_session(|session| {
+            poll(session)?;
+            session.progress.on_commit();
+            session.progress.advance(&partition("a"), Offset(110));
+            session.progress.advance(&partition("b"), Offset(120));
+            assert!(session.progress.is_in(&[(partition("a"), Offset(110))].into()));
+            assert!(!session.progress.is_in(&[(partition("a"), Offset(100))].into()));
+            assert!(!session.progress.is_in(&[].into()));
+            Ok(())
+        })
     }
 }
