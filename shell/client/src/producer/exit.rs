@@ -8,6 +8,7 @@ use super::last_handle::{deliver, print};
 use super::state::ProducerState;
 use crate::driver::{Owner, Shared};
 use crate::panics::{self, lock};
+use std::cell::Cell;
 use std::convert::Infallible;
 use std::ffi::c_int;
 use std::sync::{Arc, Mutex, OnceLock, Weak, mpsc};
@@ -21,6 +22,11 @@ static PRODUCERS: Mutex<Vec<(Weak<Owner<ProducerState>>, Duration)>> = Mutex::ne
 /// The process that registered the handler. A forked child inherits the handler, but not the I/O threads.
 static PROCESS: OnceLock<u32> = OnceLock::new();
 
+thread_local! {
+    /// The address of the producer that this thread drives. It has no destructor, so it can be read at exit.
+    static DRIVEN: Cell<usize> = const { Cell::new(0) };
+}
+
 unsafe extern "C" {
     safe fn atexit(handler: extern "C" fn()) -> c_int;
 }
@@ -30,14 +36,15 @@ pub(super) fn register(shared: &Shared<ProducerState>, timeout: Duration) {
         atexit(on_exit);
         std::process::id()
     });
+    let address = Arc::as_ptr(shared).addr();
+    shared.thread().runtime.spawn(async move { DRIVEN.set(address) });
     let mut producers = lock(&PRODUCERS);
     producers.retain(|(producer, _)| producer.strong_count() > 0);
     producers.push((Arc::downgrade(shared), timeout));
 }
 
 extern "C" fn on_exit() {
-    // A callback that ends the process has stopped the thread that would do the work.
-    if PROCESS.get() == Some(&std::process::id()) && !crate::io_thread::is_current() {
+    if PROCESS.get() == Some(&std::process::id()) {
         drop(panics::catch(flush_all));
     }
 }
@@ -48,6 +55,8 @@ fn flush_all() {
     let ((running, ended), mut longest) = (mpsc::channel::<Infallible>(), Duration::ZERO);
     for (producer, timeout) in std::mem::take(&mut *lock(&PRODUCERS)) {
         let Some(shared) = producer.upgrade() else { continue };
+        // A callback that ends the process has stopped the thread that would do the work, so only a report is left.
+        let timeout = if DRIVEN.get() == Arc::as_ptr(&shared).addr() { Duration::ZERO } else { timeout };
         let running = running.clone();
         let flush = move || {
             let _running = running;

@@ -46,6 +46,7 @@ fn ran_program(drop_timeout_ms: u64) -> bool {
 
 async fn async_main(program: &str, config: ProducerConfig, record: ProducerRecord) {
     static STATIC: OnceLock<Producer> = OnceLock::new();
+    let other = (program == "exit in a callback").then(|| Producer::new(config.clone()).unwrap());
     let producer = match program {
         "from a client" => Client::with_options(config.options.cluster.clone()).await.unwrap().producer(config.options),
         _ => Producer::new(config).unwrap(),
@@ -59,6 +60,16 @@ async fn async_main(program: &str, config: ProducerConfig, record: ProducerRecor
             _ if program.starts_with("try_send") => drop(producer.try_send(record.clone()).unwrap()),
             _ => drop(producer.send(record.clone()).await.unwrap()),
         }
+    }
+    if let Some(other) = other {
+        let (clone, record) = (other.clone(), record.partition(1));
+        let unsent = record.clone();
+        let exit = move |_| {
+            drop(clone.try_send(unsent).unwrap());
+            std::process::exit(0);
+        };
+        other.send_with(record, exit).await;
+        return other.flush().await;
     }
     match program {
         "task" | "task on workers" => drop(tokio::spawn(async move {
@@ -101,6 +112,20 @@ fn no_exit_loses_a_record() {
             assert_eq!(spawn("no_exit_loses_a_record", program, &topic(), &servers), "", "{program}");
             assert_eq!(end(&client).await?, runs * COUNT, "{program}");
         }
+        Ok(())
+    });
+}
+
+#[test]
+fn an_exit_in_a_callback_reports_its_producer_and_flushes_the_others() {
+    const TEST: &str = "an_exit_in_a_callback_reports_its_producer_and_flushes_the_others";
+    if ran_program(120_000) {
+        return;
+    }
+    with_cluster(async |bootstrap| {
+        let report = spawn(TEST, "exit in a callback", &topic(), &format!("bootstrap.servers={bootstrap}"));
+        assert!(report.contains("1 of its records had no acknowledgement") && report.lines().count() == 1, "{report}");
+        assert_eq!(end(&Client::connect(&bootstrap).await?).await?, COUNT);
         Ok(())
     });
 }
