@@ -62,6 +62,12 @@ fn an_error_names_the_option_as_it_was_given() {
 }
 
 #[test]
+fn the_legacy_switch_for_commits_is_not_ignored() {
+    let error = ConsumerConfig::from_librdkafka(pairs("group.id=a auto.commit.enable=false")).unwrap_err().to_string();
+    assert!(error.contains("set enable.auto.commit"), "{error}");
+}
+
+#[test]
 fn a_producer_hashes_keys_with_crc32_and_counts_its_traffic() {
     with_cluster(async |bootstrap| {
         let producer = Producer::new(ProducerConfig::from_librdkafka([("bootstrap.servers", bootstrap)])?)?;
@@ -126,7 +132,7 @@ const WITHOUT_EFFECT: &str = "socket.blocking.max.ms topic.metadata.refresh.fast
 /// In the order of `parsed`. A compression level needs a codec.
 const WITHOUT_EFFECT_IN: [&str; 4] = [
     "compression.level",
-    "message.max.bytes max.in.flight max.in.flight.requests.per.connection auto.commit.enable
+    "message.max.bytes max.in.flight max.in.flight.requests.per.connection
      consume.callback.max.messages fetch.queue.backoff.ms queued.min.messages",
     "message.max.bytes max.in.flight max.in.flight.requests.per.connection",
     "message.max.bytes max.in.flight max.in.flight.requests.per.connection client.rack allow.auto.create.topics

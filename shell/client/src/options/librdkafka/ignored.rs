@@ -39,7 +39,8 @@ pub(super) fn has_no_effect(clients: u8, name: &str, value: &str) -> bool {
         "produce.offset.report" => true,
         // They are for brokers before Kafka 0.10, and for librdkafka's legacy consumer.
         "broker.version.fallback" | "api.version.fallback.ms" => true,
-        "auto.commit.enable" | "consume.callback.max.messages" => clients == CONSUMER,
+        // That consumer's `auto.commit.enable` is refused, because whoever sets it expects commits to stop.
+        "consume.callback.max.messages" => clients == CONSUMER,
         // They tune librdkafka's own memory, threads and signals.
         "message.copy.max.bytes" | "enable.random.seed" | "internal.termination.signal" => true,
         "log.queue" | "log.thread.name" => true,
