@@ -41,6 +41,8 @@ struct Fake {
     is_old: bool,
     /// The id of the only broker in Metadata responses.
     listed_broker: i32,
+    /// The partition that has no leader in Metadata responses.
+    leaderless: Option<i32>,
     /// The most records that a batch may have.
     batch_records_max: i32,
     /// The numbers of the records stored in each partition.
@@ -60,6 +62,7 @@ impl Fake {
             fates: VecDeque::new(),
             is_old: false,
             listed_broker: 1,
+            leaderless: None,
             batch_records_max: i32::MAX,
             logs: [Vec::new(), Vec::new()],
             numbers: 0,
@@ -140,7 +143,7 @@ impl Fake {
         let error_suffix = if error_code.is_ok() { String::new() } else { format!(" -> {error_code:?}") };
         match request {
             Request::ApiVersions(_) => self.versions(),
-            Request::Metadata(_) => metadata(self.listed_broker),
+            Request::Metadata(_) => metadata(self.listed_broker, self.leaderless),
             Request::FindCoordinator(body) => {
                 let key = body.coordinator_keys.first().cloned().unwrap_or(body.key);
                 self.print(format_args!("find {key} of kind {}{error_suffix}", body.key_type));
@@ -383,10 +386,10 @@ fn short(error: &SendError) -> String {
     }
 }
 
-fn metadata(node_id: i32) -> Response {
+fn metadata(node_id: i32, leaderless: Option<i32>) -> Response {
     let partition = |index| MetadataResponsePartition {
         partition_index: index,
-        leader_id: 1,
+        leader_id: if leaderless == Some(index) { -1 } else { 1 },
         leader_epoch: 4,
         ..Default::default()
     };
@@ -1112,6 +1115,20 @@ fn transactions_can_be_initialized_once_the_acl_is_granted() {
         fake.play(&format!("fail {request} 53; init; init; begin; send 0; commit"));
         assert!(fake.seen.contains("init: Fatal") && fake.seen.ends_with("commit: ok\n"), "{}", fake.seen);
     }
+}
+
+#[test]
+fn a_partition_that_is_sticky_for_a_time_is_left_when_it_loses_its_leader() {
+    let mut fake = Fake::new(2, ProducerOptions { sticky_linger_ms: Some(900_000), ..ProducerOptions::default() });
+    assert!(fake.engine.partitions(fake.now(), &TOPIC).is_err());
+    for leaderless in [0, 1] {
+        fake.leaderless = Some(leaderless);
+        fake.engine.cluster.refresh_soon(fake.now().at);
+        fake.pass(3000);
+        fake.engine.send(fake.now(), &ProducerRecord::new(TOPIC, "1...")).expect("the topic is known");
+        fake.pass(100);
+    }
+    assert_eq!(fake.logs, [[1], [1]]);
 }
 
 #[test]

@@ -20,8 +20,8 @@ pub struct TopicState<T> {
     /// Indexed by partition, up to the highest that was used.
     queues: Vec<PartitionQueue<T>>,
     sticky: Sticky,
-    /// When the sticky partition was chosen.
-    sticky_since: Instant,
+    /// When the sticky partition was chosen, unless it has since lost its leader.
+    sticky_since: Option<Instant>,
     /// The partition that `RoundRobin` chose last.
     turn: i32,
 }
@@ -32,6 +32,8 @@ impl<T: Default> TopicState<T> {
         self.count = i32::try_from(count).unwrap_or(i32::MAX);
         self.epoch = cluster.metadata_epoch();
         self.unknown_since = (count == 0).then(|| self.unknown_since.unwrap_or(now));
+        let leader = self.sticky.partition.and_then(|at| cluster.partition(&self.name, at)?.leader);
+        self.sticky_since = leader.and(self.sticky_since);
     }
 
     /// Drops the topic's metadata. Returns false if it is already unknown, or has undelivered records.
@@ -80,13 +82,15 @@ impl<T: Default> TopicState<T> {
         let has_room =
             |at: PartitionIndex| existing(queues, at).is_some_and(|queue| queue.takes_another(size, options));
         let kept = match options.sticky_linger_ms {
-            Some(linger_ms) => self.sticky.partition.filter(|_| now < self.sticky_since.plus_ms(linger_ms)),
+            Some(linger_ms) => {
+                self.sticky_since.filter(|since| now < since.plus_ms(linger_ms)).and(self.sticky.partition)
+            }
             None => self.sticky.stay(size, options.batch_bytes, has_room),
         };
         if let Some(partition) = kept {
             return partition;
         }
-        self.sticky_since = now;
+        self.sticky_since = Some(now);
         // Every record gets here, so this avoids a pass over all partitions.
         if options.sticky_linger_ms == Some(0) && options.partitioning.rack().is_none() {
             let any = cluster.rng.below(self.count.unsigned_abs().into());
