@@ -7,7 +7,6 @@ mod history;
 mod options;
 mod oracle;
 mod plan;
-#[cfg(feature = "current")]
 mod rate;
 mod records;
 
@@ -52,9 +51,8 @@ fn run(options: &Options) -> Result<bool> {
         next_start: std::time::Instant::now().into(),
     };
     let result = match options.is_rate {
-        #[cfg(feature = "current")]
         true => runtime().block_on(rate::run(&site)).map(|()| drop(cluster)).map(|()| true),
-        _ => run_seeds(options, &site, cluster, &directory),
+        false => run_seeds(options, &site, cluster, &directory),
     };
     let _ = fs::remove_dir_all(if matches!(result, Ok(true)) { directory } else { directory.join("data") });
     result

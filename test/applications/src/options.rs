@@ -44,7 +44,7 @@ impl Options {
         let mut words = arguments.iter();
         while let Some(word) = words.next() {
             match word.as_str() {
-                "rate" if cfg!(feature = "current") => options.is_rate = true,
+                "rate" => options.is_rate = true,
                 "--kafka" if cfg!(feature = "kafka") => options.is_kafka = true,
                 "--list" => options.is_list = true,
                 "--seed" => seeds = words.next()?.parse().ok().and_then(|it: u64| Some(it..it.checked_add(1)?))?,
@@ -66,7 +66,7 @@ impl Options {
             return None;
         }
         let mut plans = count.map_or(seeds, |_| from.unwrap_or_else(crate::now_ms)..u64::MAX).map(Plan::new);
-        let is_wanted = |plan: &Plan| plan.is_supported() && only.iter().all(|(name, value)| plan.is(name, value));
+        let is_wanted = |plan: &Plan| only.iter().all(|(name, value)| plan.is(name, value));
         let wanted = std::iter::from_fn(|| plans.by_ref().take(MISSES_MAX).find(is_wanted));
         Some(Options { plans: wanted.take(count.unwrap_or(usize::MAX)).collect(), ..options })
     }

@@ -188,10 +188,6 @@ impl Plan {
             .map(|it| (it.name, it.value))
             .filter(|(name, _)| name.contains('.') || ["acks", "retries"].contains(name))
     }
-
-    pub fn is_supported(&self) -> bool {
-        cfg!(feature = "current") || !(self.is("runtime", "none") || self.is("api", "try_send blocking process"))
-    }
 }
 
 fn weighted(words: &str) -> impl Iterator<Item = &str> {

@@ -44,7 +44,6 @@ fn config(incarnation: u32) -> Result<ConsumerConfig, Error> {
 }
 
 async fn session(config: ConsumerConfig) -> Result<(), Error> {
-    #[cfg(feature = "current")]
     if app().plan.is("api", "blocking") {
         return super::blocking::consume(config).await;
     }

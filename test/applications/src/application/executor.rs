@@ -12,7 +12,6 @@ use tokio::runtime::{Builder, Handle, Runtime};
 
 pub fn block_on(future: impl Future<Output = ()> + Send + 'static) {
     match app().plan.get("runtime") {
-        #[cfg(feature = "current")]
         "none" => vltava_client::blocking::wait(future),
         "multi-thread" => multi_thread(2).block_on(async { tokio::spawn(future).await }).expect("it does not panic"),
         _ => crate::runtime().block_on(future),

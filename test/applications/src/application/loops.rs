@@ -19,7 +19,7 @@ type Typed = TypedConsumer<Option<i64>, i64>;
 type Batch = Vec<(TopicPartition, ConsumedRecord)>;
 
 pub fn typed(consumer: Consumer) -> Typed {
-    let is_readable = |id: &i64| id % 23 != 5 || !cfg!(feature = "current");
+    let is_readable = |id: &i64| id % 23 != 5;
     TypedConsumer::new(consumer, serial::read_number, move |_: &str, value: Option<&Bytes>| {
         id_of(value).filter(is_readable).ok_or_else(|| Error::Serialization("a planned failure".to_owned()))
     })
@@ -28,7 +28,6 @@ pub fn typed(consumer: Consumer) -> Typed {
 pub async fn run(typed: &Typed) -> Result<(), Error> {
     let consumer = &typed.consumer;
     match app().plan.get("api") {
-        #[cfg(feature = "current")]
         "process" => super::processor::run(consumer).await,
         "partitions" => partitions(consumer).await,
         "transform" => transform(consumer).await,
@@ -65,7 +64,6 @@ async fn poll(consumer: &Consumer) -> Result<Batch, Error> {
 
 async fn poll_typed(typed: &Typed) -> Result<Batch, Error> {
     match typed.poll(POLL).await {
-        #[cfg(feature = "current")]
         Err(Error::Serialization(_)) => {
             let failure = typed.last_failure().expect("a record could not be deserialized");
             report_commit(typed.consumer.seek(failure.partition.clone(), failure.record.offset.next()).await);

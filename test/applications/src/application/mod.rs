@@ -7,7 +7,6 @@ macro_rules! event {
     }};
 }
 
-#[cfg(feature = "current")]
 mod blocking;
 mod consumer;
 mod executor;
@@ -15,7 +14,6 @@ mod handler;
 mod heap;
 mod listener;
 mod loops;
-#[cfg(feature = "current")]
 mod processor;
 mod producer;
 
@@ -62,7 +60,6 @@ pub fn run(arguments: &[String]) -> crate::Result {
         proxy,
         command: watch::Sender::default(),
     });
-    #[cfg(feature = "current")]
     tracing_subscriber::fmt().with_ansi(false).with_max_level(tracing_subscriber::filter::LevelFilter::DEBUG).init();
     std::panic::set_hook(Box::new(|panic| event!("error {}", panic.to_string().replace('\n', " "))));
     std::thread::spawn(|| {

@@ -15,7 +15,6 @@ pub async fn run() -> Result<(), Error> {
     let (plan, count) = (&app().plan, app().records.count);
     let is_transactional = plan.is("transactions", "yes");
     let config = config(plan.options().collect(), is_transactional)?;
-    #[cfg(feature = "current")]
     if plan.is("api", "blocking") {
         return super::blocking::produce(config);
     }
@@ -32,7 +31,6 @@ pub async fn run() -> Result<(), Error> {
             assert!(result.is_err(), "a record above max.request.size was accepted");
         }
     }
-    #[cfg(feature = "current")]
     if producer.may_have_lost_records() {
         event!("lossy");
     }
@@ -144,7 +142,6 @@ async fn send(producer: &Producer, id: i64, record: ProducerRecord) -> Result<De
             let empty = ProducerRecord { key: None, value: None, ..record };
             typed.send(empty, app().records.key(id).as_ref(), Some(&id)).await
         }
-        #[cfg(feature = "current")]
         "try_send" => match producer.try_send(record) {
             Ok(delivery) => Ok(delivery),
             Err(vltava_client::TrySendError::Full(record)) => producer.send(*record).await,
