@@ -7,13 +7,14 @@ use std::process::Command;
 use vltava_process::{Process, Serve, binary, free_address};
 
 /// These only shorten the waits for rebalances and for killed members.
-const SETTINGS: [&str; 8] = [
+const SETTINGS: [&str; 9] = [
     "group.initial.rebalance.delay.ms=0",
     "group.consumer.assignment.interval.ms=0",
     "group.consumer.min.heartbeat.interval.ms=500",
     "group.consumer.heartbeat.interval.ms=500",
     "group.consumer.min.session.timeout.ms=6000",
     "group.consumer.session.timeout.ms=6000",
+    "transaction.abort.timed.out.transaction.cleanup.interval.ms=1000",
     "transaction.state.log.num.partitions=5",
     "offsets.topic.num.partitions=5",
 ];

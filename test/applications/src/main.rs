@@ -6,6 +6,7 @@ mod director;
 mod history;
 mod options;
 mod oracle;
+mod peers;
 mod plan;
 mod rate;
 mod records;
@@ -13,6 +14,8 @@ mod records;
 use cluster::Cluster;
 use director::Site;
 use options::{Options, USAGE};
+use oracle::Violations;
+use peers::Peer;
 use plan::Plan;
 use std::path::Path;
 use std::process::ExitCode;
@@ -42,10 +45,14 @@ fn run(options: &Options) -> Result<bool> {
     let prefix = format!("vltava-applications-{}-{}", std::process::id(), now_ms() % 1_000_000);
     let directory = std::env::temp_dir().join(&prefix);
     fs::create_dir(&directory)?;
+    let peers = Vec::new();
+    #[cfg(feature = "kafka")]
+    let peers = if options.compares { Peer::install(&directory)? } else { peers };
     let (cluster, bootstrap) = Cluster::start(options, &directory)?;
     let site = Site {
         bootstrap,
         prefix,
+        peers,
         limit: options.limit,
         kills_broker: options.kill_interval.is_some(),
         next_start: std::time::Instant::now().into(),
@@ -91,11 +98,34 @@ fn run_seeds(options: &Options, site: &Site, mut cluster: Cluster, directory: &P
 
 /// Returns the history of a seed that passes.
 fn run_seed(site: &Site, plan: &Plan, path: &Path) -> Result<String> {
-    let history = runtime().block_on(director::run(site, plan, path))?;
+    let history = runtime().block_on(director::run(site, plan, None, path))?;
     let violations = oracle::judge(plan, &history);
+    if !site.peers.is_empty() {
+        let theirs = site.peers.iter().map(|peer| run_peer(site, plan, peer, &path.with_extension(peer.name)));
+        let theirs = theirs.collect::<Result<String>>()?;
+        let scenario = ["fault", "api", "group.protocol"].map(|name| plan.get(name)).join(" ");
+        println!("{} {}: ours {}{theirs}", plan.seed, scenario.trim_end(), summary(&violations));
+    }
+    conclude(&violations, path).map(|()| history)
+}
+
+/// Another client's violations are results. Only a worker that does not finish fails the seed.
+fn run_peer(site: &Site, plan: &Plan, peer: &Peer, path: &Path) -> Result<String> {
+    let mut violations = oracle::judge(plan, &runtime().block_on(director::run(site, plan, Some(peer), path))?);
+    let result = format!("; {} {}", peer.name, summary(&violations));
+    violations.retain(|class, _| ["error", "hang"].contains(class));
+    conclude(&violations, path).map(|()| result)
+}
+
+fn summary(violations: &Violations) -> String {
+    let classes = Vec::from_iter(violations.iter().map(|(class, (count, _))| format!("{class} ({count})")));
+    if classes.is_empty() { "safe".to_owned() } else { classes.join(", ") }
+}
+
+/// Keeps only a history with violations.
+fn conclude(violations: &Violations, path: &Path) -> Result {
     if violations.is_empty() {
-        fs::remove_file(path)?;
-        return Ok(history);
+        return Ok(fs::remove_file(path)?);
     }
     let lines = violations.iter().map(|(class, (count, first))| format!("{class} ({count}): {first}\n    "));
     Err(format!("{}history: {}", String::from_iter(lines), path.display()).into())

@@ -1,12 +1,13 @@
 //! The command line.
 
-use crate::plan::Plan;
+use crate::peers::Peer;
+use crate::plan::{Plan, ROUND};
 use std::ops::Range;
 use std::path::PathBuf;
 use std::time::Duration;
 
 /// The seeds of the basic test tier. Together they draw every value of every choice.
-pub const GATE: Range<u64> = 0..80;
+pub const GATE: Range<u64> = 0..ROUND;
 /// How many seeds in a row may miss `--only` before the search ends.
 const MISSES_MAX: usize = 20_000;
 
@@ -21,6 +22,7 @@ pub const USAGE: &str = "usage: vltava-applications [rate] [OPTIONS]
   --limit SECONDS         the time without progress that counts as a hang (180)
   --bin PATH              the vltava binary to start
   --kafka                 start Apache Kafka instead
+  --compare               run only handovers, and each with Java's client and librdkafka too
   --bootstrap HOST:PORT   use a running cluster instead
   --kill-broker SECONDS   kill and restart the broker whenever it has run this long";
 
@@ -30,6 +32,7 @@ pub struct Options {
     pub is_rate: bool,
     pub is_list: bool,
     pub is_kafka: bool,
+    pub compares: bool,
     pub jobs: usize,
     pub limit: Duration,
     pub binary: Option<PathBuf>,
@@ -46,6 +49,7 @@ impl Options {
             match word.as_str() {
                 "rate" => options.is_rate = true,
                 "--kafka" if cfg!(feature = "kafka") => options.is_kafka = true,
+                "--compare" if cfg!(feature = "kafka") => options.compares = true,
                 "--list" => options.is_list = true,
                 "--seed" => seeds = words.next()?.parse().ok().and_then(|it: u64| Some(it..it.checked_add(1)?))?,
                 "--seeds" => {
@@ -66,7 +70,9 @@ impl Options {
             return None;
         }
         let mut plans = count.map_or(seeds, |_| from.unwrap_or_else(crate::now_ms)..u64::MAX).map(Plan::new);
-        let is_wanted = |plan: &Plan| only.iter().all(|(name, value)| plan.is(name, value));
+        let is_wanted = |plan: &Plan| {
+            only.iter().all(|(name, value)| plan.is(name, value)) && (!options.compares || Peer::can_run(plan))
+        };
         let wanted = std::iter::from_fn(|| plans.by_ref().take(MISSES_MAX).find(is_wanted));
         Some(Options { plans: wanted.take(count.unwrap_or(usize::MAX)).collect(), ..options })
     }
@@ -75,6 +81,7 @@ impl Options {
     pub fn repeat(&self, seed: u64) -> String {
         let mut line = format!("cargo xtask applications --seed {seed}");
         line.extend(self.is_kafka.then_some(" --kafka"));
+        line.extend(self.compares.then_some(" --compare"));
         line.extend(self.binary.as_ref().map(|path| format!(" --bin {}", path.display())));
         line.extend(self.bootstrap.as_ref().map(|servers| format!(" --bootstrap {servers}")));
         line.extend(self.kill_interval.map(|interval| format!(" --kill-broker {}", interval.as_secs())));

@@ -3,6 +3,38 @@
 use std::fmt;
 use types::Rng;
 
+/// Seeds repeat in rounds: this many draw a producer or a group, and then each of the [`HANDOVERS`] has one.
+const DRAWN: u64 = 80;
+pub const ROUND: u64 = DRAWN + HANDOVERS.len() as u64;
+
+/// The ways in which a worker stops being the owner, and the defaults that decide what the next one reads.
+const HANDOVERS: &[&str] = &[
+    "fault=unclosed api=send",
+    "fault=partial api=poll ending=close",
+    "fault=partial api=stream ending=close",
+    "fault=restart api=process",
+    "fault=rebalance api=process",
+    "fault=stall api=poll",
+    "fault=stall api=stream",
+    "fault=stall api=process",
+    "fault=stall api=transform metadata=late",
+    "fault=suspend api=stream",
+    "fault=suspend api=partitions",
+    "fault=suspend api=process",
+    "fault=suspend api=transform metadata=late",
+    "fault=cut api=poll",
+    "fault=cut api=stream",
+    "fault=cut api=partitions",
+    "fault=cut api=process",
+    "fault=cut api=transform metadata=late",
+    "fault=all api=transform metadata=late",
+    "fault=deleted api=poll",
+    "fault=deleted api=process",
+    "fault=aborted api=poll input=transactions",
+    "fault=partial api=poll ending=drop",
+    "fault=stall api=transform metadata=early",
+];
+
 /// Named choices. Those with a dot in their name, `acks` and `retries` are options of the client under test.
 #[derive(Clone, Default)]
 pub struct Plan {
@@ -21,8 +53,13 @@ struct Choice {
 impl Plan {
     pub fn new(seed: u64) -> Plan {
         let mut plan = Plan { seed, choices: Vec::new() };
-        plan.draw("role", "producer*2 consumer*3");
+        let handover = (DRAWN..).zip(HANDOVERS).find(|(index, _)| *index == seed % ROUND);
+        plan.draw_if(handover.is_some(), "role", "handover", "producer*2 consumer*3");
         plan.draw("runtime", "current-thread*2 multi-thread*2 none");
+        if let Some((_, scenario)) = handover {
+            plan.handover(scenario);
+            return plan;
+        }
         plan.draw("cancel", "never timer anywhere");
         plan.draw("load", "light*24 bulk");
         match (plan.get("role"), plan.get("load")) {
@@ -150,6 +187,28 @@ impl Plan {
         self.fix("limit=64 buffer=1048576 fetch.max.bytes=1048576 max.partition.fetch.bytes=262144");
     }
 
+    /// Leaves `auto.offset.reset` and `isolation.level` at the client's defaults.
+    fn handover(&mut self, scenario: &'static str) {
+        self.fix(scenario);
+        self.fix("network=sound partitions=4 keys=12");
+        if self.is("api", "send") {
+            return;
+        }
+        self.fix("start=committed limit=8 max.poll.records=7 auto.commit.interval.ms=100");
+        self.draw_if(self.is("fault", "stall"), "max.poll.interval.ms", "6000", "120000");
+        self.draw("group.protocol", "classic consumer");
+        if self.is("group.protocol", "classic") {
+            self.draw("partition.assignment.strategy", "range cooperative-sticky");
+            self.fix("session.timeout.ms=6000 heartbeat.interval.ms=500");
+        }
+        let is_replaced = self.is("fault", "stall suspend cut");
+        let commits = if is_replaced && self.is("api", "poll stream") { "auto sync" } else { "auto" };
+        self.draw_if(self.is_exactly_once(), "commit", "transaction", commits);
+        self.draw_if(self.is("commit", "auto"), "enable.auto.commit", "true", "false");
+        self.draw_if(is_replaced, "successor", "stays leaves", "");
+        self.draw_if(is_replaced, "static", "no*3 yes", "");
+    }
+
     /// Chooses among words, of which `word*3` has three times the weight. Each name has its own random number, so that a
     /// new choice leaves the others as they are.
     fn draw(&mut self, name: &'static str, among: &'static str) {
@@ -180,6 +239,11 @@ impl Plan {
 
     pub fn number<N: std::str::FromStr + Default>(&self, name: &str) -> N {
         self.get(name).parse().unwrap_or_default()
+    }
+
+    /// Whether the application copies its input to the output topic in transactions.
+    pub fn is_exactly_once(&self) -> bool {
+        self.is("api", "transform")
     }
 
     pub fn options(&self) -> impl Iterator<Item = (&'static str, &'static str)> {

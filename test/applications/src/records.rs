@@ -23,6 +23,11 @@ impl Records {
         id.checked_rem_euclid(self.keys)
     }
 
+    /// In a handover with slow keys, each partition has one. Its first record is still quick.
+    pub fn is_slow(self, id: i64) -> bool {
+        id >= self.keys && self.key(id) < Some(4)
+    }
+
     pub fn value(self, id: i64) -> Bytes {
         let words = if self.is_bulk && id >= 0 { 4096 } else { 1 + (id * 37).rem_euclid(61) };
         id.to_be_bytes().repeat(usize::try_from(words).expect("it is positive")).into()

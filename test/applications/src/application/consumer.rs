@@ -30,11 +30,13 @@ pub async fn run() -> Result<(), Error> {
     Ok(())
 }
 
-fn config(incarnation: u32) -> Result<ConsumerConfig, Error> {
+pub fn config(incarnation: u32) -> Result<ConsumerConfig, Error> {
     let (plan, instance) = (&app().plan, format!("{}-{incarnation}", app().member % 10));
+    // A successor that closes must leave the group.
+    let is_static = plan.is("static", "yes") && (plan.is("role", "consumer") || app().member == 1);
     let mut options = std::collections::BTreeMap::from_iter(plan.options());
     options.extend([("bootstrap.servers", app().bootstrap.as_str()), ("group.id", &app().name)]);
-    options.extend(plan.is("static", "yes").then_some(("group.instance.id", instance.as_str())));
+    options.extend(is_static.then_some(("group.instance.id", instance.as_str())));
     options.extend((plan.is("group", "idle") && app().member == 1).then_some(("max.poll.interval.ms", "3000")));
     let mut config = ConsumerConfig::from_map(options)?;
     if let Some((broker, proxy)) = app().proxy.clone() {

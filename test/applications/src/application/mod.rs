@@ -11,6 +11,7 @@ mod blocking;
 mod consumer;
 mod executor;
 mod handler;
+mod handover;
 mod heap;
 mod listener;
 mod loops;
@@ -75,7 +76,11 @@ pub fn run(arguments: &[String]) -> crate::Result {
         }
     });
     executor::block_on(async {
-        let result = if app().plan.is("role", "producer") { producer::run().await } else { consumer::run().await };
+        let result = match app().plan.get("role") {
+            "producer" => producer::run().await,
+            "handover" => Box::pin(handover::run()).await,
+            _ => consumer::run().await,
+        };
         result.unwrap_or_else(|error| event!("error {error}"));
     });
     event!("memory {}", heap::peak_bytes());

@@ -42,7 +42,9 @@ pub fn config(options: Vec<(&str, &str)>, is_transactional: bool) -> Result<Prod
     let id = format!("{}-{}", app().name, app().member);
     let mut options = [&options[..], &[("bootstrap.servers", &app().bootstrap)]].concat();
     if is_transactional {
-        options.extend([("transactional.id", id.as_str()), ("transaction.timeout.ms", "600000")]);
+        // With faults at random times, a transaction's pending offsets can block the next owner until it times out.
+        let timeout_ms = if app().plan.is("fault", "all") { "8000" } else { "600000" };
+        options.extend([("transactional.id", id.as_str()), ("transaction.timeout.ms", timeout_ms)]);
     }
     let mut config = ProducerConfig::from_map(options)?;
     match app().plan.get("partitioner") {

@@ -1,8 +1,11 @@
 //! Runs one seed: starts, commands and kills its applications, and adds what the cluster shows to their history.
 
+mod handover;
+mod link;
 mod proxy;
 pub mod topics;
 
+use crate::peers::Peer;
 use crate::plan::Plan;
 use crate::records::Records;
 use crate::{Result, history};
@@ -30,6 +33,8 @@ pub struct Site {
     pub bootstrap: String,
     /// Distinguishes the topics and groups of this run.
     pub prefix: String,
+    /// The other clients that run each seed too.
+    pub peers: Vec<Peer>,
     pub limit: Duration,
     pub kills_broker: bool,
     pub next_start: Mutex<Instant>,
@@ -52,15 +57,20 @@ impl Site {
 struct Director<'a> {
     site: &'a Site,
     plan: &'a Plan,
+    /// The client of the members, unless it is ours.
+    peer: Option<&'a Peer>,
     name: String,
     admin: Client,
     history: File,
     tail: (File, Vec<u8>),
     proxy: Vec<String>,
+    /// Connects member 1 to the cluster, in seeds that cut it off.
+    link: Option<link::Link>,
     members: BTreeMap<u32, (Process, ChildStdin)>,
     inputs: Vec<(i64, PartitionIndex, Offset)>,
     ended: BTreeSet<i64>,
-    verbs: BTreeSet<String>,
+    /// What each member has reported so far.
+    verbs: BTreeSet<(u32, String)>,
     committed: BTreeMap<PartitionIndex, Offset>,
     observed_at: Option<Instant>,
     progressed_at: &'a Cell<Instant>,
@@ -68,17 +78,19 @@ struct Director<'a> {
 }
 
 /// Returns the history, which is also at `path`.
-pub async fn run(site: &Site, plan: &Plan, path: &Path) -> Result<String> {
+pub async fn run(site: &Site, plan: &Plan, peer: Option<&Peer>, path: &Path) -> Result<String> {
     site.admit().await;
     let progressed_at = &Cell::new(Instant::now());
     let mut director = Director {
         site,
         plan,
-        name: format!("{}-{}", site.prefix, plan.seed),
+        peer,
+        name: format!("{}-{}{}", site.prefix, plan.seed, peer.map_or("", |peer| peer.name)),
         admin: Client::lazy(AdminConfig::from_map([("bootstrap.servers", &site.bootstrap)])?)?,
         history: File::options().create_new(true).append(true).open(path)?,
         tail: (File::open(path)?, Vec::new()),
         proxy: Vec::new(),
+        link: None,
         members: BTreeMap::new(),
         inputs: Vec::new(),
         ended: BTreeSet::new(),
@@ -108,7 +120,8 @@ pub async fn run(site: &Site, plan: &Plan, path: &Path) -> Result<String> {
 impl Director<'_> {
     async fn direct(&mut self) -> Result {
         let plan = self.plan;
-        if self.site.kills_broker || plan.is("network", "cuts") || plan.is("group", "idle") {
+        let loses_session = plan.is("group", "idle") || plan.is("fault", "stall suspend cut all");
+        if self.site.kills_broker || plan.is("network", "cuts") || loses_session {
             self.event(format_args!("disturbed by plan"));
         }
         if !plan.is("network", "sound") {
@@ -116,15 +129,16 @@ impl Director<'_> {
             let proxy = proxy::start(plan, (host.clone(), port)).await?;
             self.proxy = vec![host, port.to_string(), proxy.to_string()];
         }
-        if plan.is("role", "consumer") && !plan.is("api", "transform") {
-            return self.direct_group().await;
+        let only_produces = plan.is("role", "producer") || plan.is("fault", "unclosed");
+        if !only_produces && !plan.is_exactly_once() {
+            return self.direct_consumers().await;
         }
         let output = topics::create(&self.admin, &format!("{}-output", self.name), plan.number("partitions")).await?;
-        if plan.is("role", "producer") {
+        if only_produces {
             self.start(1)?;
             self.reap(1).await?;
         } else {
-            self.direct_group().await?;
+            self.direct_consumers().await?;
             for (id, partition, _) in &self.inputs {
                 self.event(format_args!("send {id} {partition}"));
                 self.event(format_args!("acked {id}"));
@@ -133,12 +147,27 @@ impl Director<'_> {
         self.audit(output).await
     }
 
+    async fn direct_consumers(&mut self) -> Result {
+        if self.plan.is("role", "handover") {
+            self.direct_handover().await?
+        } else {
+            self.direct_group().await?
+        }
+        let members = Vec::from_iter(self.members.keys().copied());
+        members.iter().try_for_each(|member| self.command(*member, "close"))?;
+        for member in members {
+            self.reap(member).await?;
+        }
+        self.observe_commits().await;
+        Ok(())
+    }
+
     /// Writes the input in waves, and changes the group while its members work on each.
     async fn direct_group(&mut self) -> Result {
         let (plan, producer) = (self.plan, self.prepare_input().await?);
         if plan.is("start", "reset") && plan.is("auto.offset.reset", "latest") {
             self.start(1)?;
-            self.until("the first positions", |it| it.verbs.contains("positioned")).await?;
+            self.until("the first positions", |it| it.has_reported(1, "positioned")).await?;
         }
         let waves = if plan.is("load", "bulk") { 1 } else { 4 };
         let (size, mut rng) = (Records::of(plan).count / waves, types::Rng::new(plan.seed));
@@ -150,17 +179,15 @@ impl Director<'_> {
         }
         self.until("all records", |it| it.inputs.iter().all(|(id, ..)| it.ended.contains(id))).await?;
         // Otherwise the run could end before the survivors have taken over.
-        if plan.is("api", "transform") || plan.is("api", "process") && plan.is("group", "kill") {
-            let is_done = |it: &Self| it.inputs.iter().all(|(_, index, offset)| it.committed.get(index) > Some(offset));
-            self.until("the last commits", is_done).await?;
+        if plan.is_exactly_once() || plan.is("api", "process") && plan.is("group", "kill") {
+            self.until_committed().await?;
         }
-        let members = Vec::from_iter(self.members.keys().copied());
-        members.iter().try_for_each(|member| self.command(*member, "close"))?;
-        for member in members {
-            self.reap(member).await?;
-        }
-        self.observe_commits().await;
         Ok(())
+    }
+
+    async fn until_committed(&mut self) -> Result {
+        let is_done = |it: &Self| it.inputs.iter().all(|(_, index, offset)| it.committed.get(index) > Some(offset));
+        self.until("the last commits", is_done).await
     }
 
     async fn change_group(&mut self, wave: i64) -> Result {
@@ -169,14 +196,10 @@ impl Director<'_> {
             (_, "single") => Ok(()),
             (1, _) => self.start(2),
             (2, "join") | (3, "kill") => self.start(3),
-            (2, "kill") => {
-                self.members.remove(&1);
-                history::append(&self.history, 1, format_args!("killed"));
-                self.reap(1).await
-            }
+            (2, "kill") => self.kill(1).await,
             (2, command @ ("idle" | "resubscribe")) => {
                 self.command(1, command)?;
-                self.until(&format!("member 1 to {command}"), |it| it.verbs.contains("obeyed")).await
+                self.until(&format!("member 1 to {command}"), |it| it.has_reported(1, "obeyed")).await
             }
             (2, change) => {
                 self.command(1, if change == "drop" { "drop" } else { "close" })?;
@@ -189,9 +212,17 @@ impl Director<'_> {
     }
 
     fn start(&mut self, member: u32) -> Result {
-        let mut command = Command::new(std::env::args_os().next().ok_or("the program has no name")?);
-        command.args(["member", &self.plan.seed.to_string(), &member.to_string(), &self.name, &self.site.bootstrap]);
-        let mut child = command.args(&self.proxy).stdin(Stdio::piped()).stdout(self.history.try_clone()?).spawn()?;
+        let link = self.link.as_ref().filter(|_| member == 1);
+        let place = [&member.to_string(), &self.name, link.map_or(&self.site.bootstrap, |link| &link.bootstrap)];
+        let mut command;
+        if let Some(peer) = self.peer {
+            command = peer.command();
+            command.args(place).args(self.plan.to_string().split_whitespace()).stderr(self.history.try_clone()?);
+        } else {
+            command = Command::new(std::env::args_os().next().ok_or("the program has no name")?);
+            command.args(["member", &self.plan.seed.to_string()]).args(place).args(&self.proxy);
+        }
+        let mut child = command.stdin(Stdio::piped()).stdout(self.history.try_clone()?).spawn()?;
         let commands = child.stdin.take().expect("it is piped");
         self.members.insert(member, (Process::adopt(child), commands));
         self.observed_at.get_or_insert_with(Instant::now);
@@ -203,9 +234,15 @@ impl Director<'_> {
         Ok(writeln!(&self.members.get(&member).ok_or("a member exited early")?.1, "{command}")?)
     }
 
+    async fn kill(&mut self, member: u32) -> Result {
+        self.members.remove(&member);
+        history::append(&self.history, member, format_args!("killed"));
+        self.reap(member).await
+    }
+
     async fn reap(&mut self, member: u32) -> Result {
         self.until(&format!("member {member} to exit"), |it| !it.members.contains_key(&member)).await?;
-        if self.plan.is("api", "transform") {
+        if self.plan.is_exactly_once() {
             self.producer(Some(member)).await?;
         }
         Ok(())
@@ -214,15 +251,24 @@ impl Director<'_> {
     async fn until(&mut self, what: &str, is_done: impl Fn(&Self) -> bool) -> Result {
         self.awaited = what.to_owned();
         while !is_done(self) {
-            sleep(TICK).await;
-            self.observe_members()?;
-            if self.plan.is("role", "consumer") {
-                self.observe_commits().await;
-            }
+            self.tick().await?;
         }
         self.progressed_at.set(Instant::now());
         self.awaited = "the cluster".to_owned();
         Ok(())
+    }
+
+    async fn tick(&mut self) -> Result {
+        sleep(TICK).await;
+        self.observe_members()?;
+        if !self.plan.is("role", "producer") {
+            self.observe_commits().await;
+        }
+        Ok(())
+    }
+
+    fn has_reported(&self, member: u32, verb: &str) -> bool {
+        self.verbs.contains(&(member, verb.to_owned()))
     }
 
     fn observe_members(&mut self) -> Result {
@@ -232,7 +278,9 @@ impl Director<'_> {
         for event in history::parse(&String::from_utf8(std::mem::replace(unread, partial))?) {
             match event.verb {
                 "end" | "acked" if self.ended.insert(event.numbers[0]) => self.progressed_at.set(Instant::now()),
-                "positioned" | "obeyed" => _ = self.verbs.insert(event.verb.to_owned()),
+                "positioned" | "obeyed" | "parked" | "begin" => {
+                    _ = self.verbs.insert((event.member, event.verb.to_owned()))
+                }
                 "error" => return Err("stopped after a member's error".into()),
                 _ => {}
             }

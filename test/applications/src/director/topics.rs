@@ -62,7 +62,7 @@ impl Director<'_> {
         Ok(producer.commit_transaction().await?)
     }
 
-    async fn write(&mut self, producer: &Producer, ids: Range<i64>, is_visible: bool) -> Result {
+    pub(super) async fn write(&mut self, producer: &Producer, ids: Range<i64>, is_visible: bool) -> Result {
         let (records, partitions) = (Records::of(self.plan), self.plan.number("partitions"));
         let old = Timestamp(i64::try_from(crate::now_ms())? - 2 * 3_600_000);
         let mut deliveries = Vec::new();

@@ -1,6 +1,7 @@
 //! Judges a history. It reads no clock, so a slow machine cannot change a verdict.
 
 mod consuming;
+mod handover;
 mod producing;
 #[cfg(test)]
 mod tests;
@@ -37,6 +38,7 @@ pub fn judge(plan: &Plan, history: &str) -> Violations {
     }
     oracle.check_producing();
     oracle.check_consuming();
+    oracle.check_handover();
     oracle.violations
 }
 

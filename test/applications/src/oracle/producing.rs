@@ -21,7 +21,7 @@ impl<'a> Oracle<'a> {
             return;
         }
         for sent in sends.values().filter(|sent| !sent.is_forbidden) {
-            if let Some(acked) = sent.outcome.filter(|event| event.verb == "acked")
+            if let Some(acked) = sent.outcome.filter(|event| is_promise(event))
                 && !sent.copies.iter().any(|copy| copy.starts_with(&acked.numbers))
             {
                 self.report("loss", acked, "is not stored there");
@@ -38,7 +38,7 @@ impl<'a> Oracle<'a> {
                 ("send", &[id, lane]) => {
                     sends.insert(id, Sent { index, lane, outcome: None, is_forbidden: false, copies: Vec::new() });
                 }
-                ("acked" | "failed" | "unsent" | "aborted", [id, ..]) => {
+                ("acked" | "accepted" | "failed" | "unsent" | "aborted", [id, ..]) => {
                     let sent = sends.get_mut(id).expect("an outcome follows its send");
                     sent.is_forbidden |= matches!(event.verb, "unsent" | "aborted");
                     if event.verb != "aborted" && sent.outcome.replace(event).is_some() {
@@ -58,8 +58,7 @@ impl<'a> Oracle<'a> {
     }
 
     fn check_stored(&mut self, sends: &mut BTreeMap<i64, Sent<'a>>) {
-        let is_exact =
-            !self.may_retry() || self.plan.is("enable.idempotence", "true") || self.plan.is("api", "transform");
+        let is_exact = !self.may_retry() || self.plan.is("enable.idempotence", "true") || self.plan.is_exactly_once();
         let uses_keys = !self.plan.is("partitioner", "class") && !self.plan.is("partitioner.ignore.keys", "true");
         let (records, mut latest, mut partitions) = (Records::of(self.plan), BTreeMap::new(), BTreeMap::new());
         for event in self.events {
@@ -70,7 +69,7 @@ impl<'a> Oracle<'a> {
             };
             sent.copies.push(&event.numbers);
             // A request that timed out can still arrive, after later ones.
-            let is_acked = sent.outcome.is_some_and(|outcome| outcome.verb == "acked");
+            let is_acked = sent.outcome.is_some_and(is_promise);
             if is_exact && sent.copies.len() > 1 {
                 self.report("duplicate", event, "is a second copy");
             } else if is_exact && is_acked && latest.insert((partition, sent.lane), sent.index) > Some(sent.index) {
@@ -86,4 +85,8 @@ impl<'a> Oracle<'a> {
     fn may_retry(&self) -> bool {
         self.is_disturbed || self.plan.is("request.timeout.ms", "200")
     }
+}
+
+fn is_promise(outcome: &Event<'_>) -> bool {
+    matches!(outcome.verb, "acked" | "accepted")
 }

@@ -36,3 +36,17 @@ fn faults_of_consumers_are_found() {
     check("api=process keys=2 limit=1", &[input, concurrent, commit], "limit");
     check("api=process keys=1 limit=2", &[input, concurrent, commit], "order");
 }
+
+#[test]
+fn faults_of_former_owners_are_found() {
+    let input = "0 disturbed; 0 input 0 0 0; 0 input 1 0 1";
+    let takeover = "2 begin 0; 2 end 0; 2 begin 1; 2 end 1; 0 committed 0 2; 0 replaced 1";
+    let (plan, held, buffered) = ("role=handover keys=1", "1 begin 0; 1 end 0", "1 begin 1; 1 end 1");
+    check(plan, &[input, "1 parked 0", takeover, held], "");
+    check(plan, &[input, "1 parked", takeover, held], "stale");
+    check(plan, &[input, "1 parked 0", takeover, held, buffered], "stale");
+    check(plan, &[input, "1 parked 0", held, buffered, takeover], "");
+    check(plan, &[input, "1 parked", takeover, "0 input 2 0 2; 1 begin 2; 1 end 2"], "");
+    check(plan, &[input, takeover, "0 committed 0 1"], "commit");
+    check("", &["1 send 0 0; 1 accepted 0"], "loss");
+}
