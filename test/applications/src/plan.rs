@@ -17,12 +17,12 @@ const HANDOVERS: &[&str] = &[
     "fault=stall api=poll",
     "fault=stall api=stream",
     "fault=stall api=process",
-    "fault=stall api=transform metadata=late",
+    "fault=stall api=transform metadata=late static=no",
     "fault=suspend api=stream",
     "fault=suspend api=partitions",
     "fault=suspend api=process",
     "fault=suspend api=transform metadata=late",
-    "fault=cut api=poll",
+    "fault=cut api=poll commit=auto",
     "fault=cut api=stream",
     "fault=cut api=partitions",
     "fault=cut api=process",
@@ -33,6 +33,9 @@ const HANDOVERS: &[&str] = &[
     "fault=aborted api=poll input=transactions",
     "fault=partial api=poll ending=drop",
     "fault=stall api=transform metadata=early",
+    "fault=stall api=transform metadata=late static=yes",
+    "fault=stall api=poll commit=sync",
+    "fault=cut api=poll commit=sync",
 ];
 
 /// Named choices. Those with a dot in their name, `acks` and `retries` are options of the client under test.
@@ -210,8 +213,11 @@ impl Plan {
     }
 
     /// Chooses among words, of which `word*3` has three times the weight. Each name has its own random number, so that a
-    /// new choice leaves the others as they are.
+    /// new choice leaves the others as they are. An earlier choice of the name stands.
     fn draw(&mut self, name: &'static str, among: &'static str) {
+        if !self.get(name).is_empty() {
+            return;
+        }
         let values = Vec::from_iter(weighted(among));
         let random = name.bytes().fold(self.seed, |state, byte| Rng::new(state).next_u64() ^ u64::from(byte));
         let index = usize::try_from(Rng::new(random).below(values.len() as u64)).expect("it is below a length");
