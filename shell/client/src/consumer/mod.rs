@@ -11,7 +11,8 @@ mod records;
 mod state;
 mod stream;
 
-pub use listener::{RebalanceFuture, RebalanceListener};
+pub(crate) use listener::ListenerResult;
+pub use listener::{Rebalance, RebalanceFn, RebalanceFuture, RebalanceListener};
 pub use partitions::PartitionStream;
 pub use process::{FailedRecord, FailureAction, ProcessError, ProcessOptions};
 pub use records::ConsumerRecords;
@@ -26,6 +27,7 @@ use client::{
     ConsumedRecord, ConsumerMetrics, ConsumerOptions, ErrorCode, GroupMetadata, Instant, Now, Offset, PartitionRecords,
     Text, TopicPartition,
 };
+use listener::Callbacks;
 use rebalance::{Change, DetachOnDrop, Listener, PendingCallback};
 use state::{ConsumerState, PollStep};
 use std::sync::Arc;
@@ -42,7 +44,8 @@ pub(crate) const CLOSE_TIMEOUT: Duration = Duration::from_secs(30);
 /// `auto.commit.interval.ms` has passed or their partition is revoked. For manual commits, set
 /// `enable.auto.commit=false` and call [`Consumer::commit_sync`] or [`Consumer::commit`].
 ///
-/// A consumer that is not polled for `max.poll.interval.ms` leaves its group, and rejoins on the next poll.
+/// A consumer that is not polled for `max.poll.interval.ms` leaves its group, and one without a successful heartbeat for
+/// its session timeout gives up its partitions. Both rejoin on the next poll.
 ///
 /// Offset resets and failing brokers are logged as `tracing` warnings.
 ///
@@ -114,8 +117,9 @@ impl Consumer {
         }
     }
 
-    /// Assigns partitions manually, replacing any subscription or assignment. Each starts at the given offset, or else
-    /// at the group's committed offset, or else according to `auto.offset.reset`.
+    /// Assigns partitions manually, replacing any subscription or assignment. Each starts at the given offset.
+    /// Without one, a partition of the previous `assign` continues, and stays paused if it was. Any other starts at the
+    /// group's committed offset, or else according to `auto.offset.reset`.
     pub async fn assign(
         &self,
         partitions: impl IntoIterator<Item = (TopicPartition, Option<Offset>)>,
@@ -162,7 +166,7 @@ impl Consumer {
     }
 
     fn check_role(&self) -> Result<(), Error> {
-        let why = "a rebalance listener cannot poll, unsubscribe or replace itself: do that after its callback";
+        let why = "a rebalance listener cannot poll, unsubscribe, close or replace itself: do that after its callback";
         match self.role {
             Role::Application => Ok(()),
             Role::Listener => Err(Error::BadOption(why.to_owned())),
@@ -171,14 +175,45 @@ impl Consumer {
 
     /// Sets the rebalance listener. Waits for a running callback to finish.
     pub async fn set_listener(&self, listener: impl RebalanceListener + 'static) {
-        let mut listener: Box<dyn RebalanceListener> = Box::new(listener);
-        let swapped = self.run_steps(|state, _| {
-            state.listener_step().unwrap_or_else(|| {
-                if let Listener::Idle(current) = &mut state.listener {
-                    std::mem::swap(current, &mut listener);
-                }
+        self.set_callbacks(Callbacks::Methods(Box::new(listener))).await;
+    }
+
+    /// Sets an async closure as the rebalance listener. It runs like the methods of a [`RebalanceListener`], and each
+    /// call uses a clone of it, so share state through an `Arc`.
+    ///
+    /// Its error becomes an [`Error::Listener`] of the call that ran it. After a failed [`Rebalance::Assigned`], no record
+    /// is returned until a later poll has repeated that call successfully. Revoked partitions are released all the same,
+    /// except that a failed `unsubscribe` keeps the subscription. A failed `close` leaves without its automatic commit.
+    ///
+    /// ```no_run
+    /// # async fn example(consumer: vltava_client::Consumer) {
+    /// use vltava_client::Rebalance;
+    ///
+    /// consumer
+    ///     .on_rebalance(async |consumer, rebalance| {
+    ///         if let Rebalance::Assigned(partitions) = rebalance {
+    ///             consumer.seek_to_beginning(partitions).await?;
+    ///         }
+    ///         Ok(())
+    ///     })
+    ///     .await;
+    /// # }
+    /// ```
+    pub async fn on_rebalance<F>(&self, listener: F)
+    where
+        F: AsyncFn(&Consumer, Rebalance) -> ListenerResult + for<'a> RebalanceFn<'a> + Clone + Send + Sync + 'static,
+    {
+        self.set_callbacks(Callbacks::of_closure(listener)).await;
+    }
+
+    async fn set_callbacks(&self, mut callbacks: Callbacks) {
+        let swapped = self.run_steps(|state, _| match &mut state.listener {
+            Listener::Running { .. } => PollStep::Listener,
+            // The next poll still reports a failure of the former listener.
+            Listener::Idle(current) | Listener::Failed(current, _) => {
+                std::mem::swap(current, &mut callbacks);
                 PollStep::Ready(())
-            })
+            }
         });
         if let Err(error) = swapped.await {
             tracing::error!(%error, "failed to set the rebalance listener");
@@ -201,6 +236,8 @@ impl Consumer {
     ///
     /// [`Error::Refused`] for as long as the coordinator rejects the member. With `TOPIC_AUTHORIZATION_FAILED` or
     /// `INVALID_TOPIC_EXCEPTION`, it recurs periodically while other topics are still consumed.
+    ///
+    /// [`Error::Listener`] if the closure of [`Consumer::on_rebalance`] fails.
     pub async fn poll(&self, timeout: Duration) -> Result<ConsumerRecords, Error> {
         let timeout_us = u64::try_from(timeout.as_micros()).unwrap_or(u64::MAX);
         let mut deadline = None;
@@ -291,6 +328,9 @@ impl Consumer {
     /// Returns the group membership for
     /// [`Producer::send_offsets_to_transaction`](crate::Producer::send_offsets_to_transaction), or `None` without
     /// `group.id`.
+    ///
+    /// It fails the transaction if a partition was revoked or lost after the last records were returned, even if the
+    /// consumer has rejoined since. If a transaction spans several polls, call this after the first that returns records.
     pub fn group_metadata(&self) -> Result<Option<GroupMetadata>, Error> {
         self.shared.with(|state, _| state.engine.group_metadata())
     }
@@ -325,22 +365,43 @@ impl Consumer {
         })
     }
 
-    /// Commits if auto-commit is enabled, then leaves the group so that it rebalances without waiting for the session
-    /// timeout. A static member keeps its membership. Waits for up to 30 seconds.
+    /// Commits the processed records if auto-commit is enabled, then leaves the group so that it rebalances without
+    /// waiting for the session timeout. A static member keeps its membership. Waits for up to 30 seconds.
     ///
-    /// Dropping a consumer also leaves the group, but does not commit.
-    pub async fn close(self) {
-        self.close_within(CLOSE_TIMEOUT).await;
+    /// The records of the last poll, or the last record of a stream, do not count as processed. If they are, call
+    /// [`Consumer::mark_processed`] first. Dropping a consumer also leaves the group, but does not commit.
+    ///
+    /// # Errors
+    /// The error of the last automatic commit or of the listener, or [`Error::TimedOut`]. The consumer is closed in any
+    /// case, and the next owner repeats the records that were not committed.
+    pub async fn close(self) -> Result<(), Error> {
+        self.close_within(CLOSE_TIMEOUT).await
     }
 
-    /// Like [`Consumer::close`], with a timeout, which includes the listener's `revoked` and cancels it. Returns `false`
-    /// if the coordinator may not have been notified.
-    pub async fn close_within(self, timeout: Duration) -> bool {
-        let close = async {
-            self.revoke_all(Change::Closed).await?;
-            self.run_steps(|state, _| if state.engine.is_closed() { PollStep::Ready(()) } else { PollStep::Wait }).await
-        };
-        matches!(self.shared.within(timeout, close).await, Some(Ok(())))
+    /// Like [`Consumer::close`], with a timeout, which includes the listener's `revoked` and cancels it.
+    pub async fn close_within(self, timeout: Duration) -> Result<(), Error> {
+        self.check_role()?;
+        self.act(|state, _| state.closing = Some(Ok(())))?;
+        self.shared.within(timeout, self.leave()).await.unwrap_or_else(|| {
+            let cause = self.shared.last_problem().map_or_else(String::new, |problem| format!("; {problem}"));
+            let problem = format!("the consumer may not have committed its offsets or left its group{cause}");
+            Err(Error::TimedOut { problem: Some(problem) })
+        })
+    }
+
+    async fn leave(&self) -> Result<(), Error> {
+        let revoked = self.revoke_all(Change::Closed).await;
+        if revoked.is_err() {
+            // The listener may have failed to save the results of the processed records.
+            self.act(|state, now| state.engine.abandon(now))?;
+        }
+        let committed = self.run_steps(|state, _| {
+            state.take_events();
+            if state.engine.is_closed() { PollStep::Ready(state.closing.unwrap_or(Ok(()))) } else { PollStep::Wait }
+        });
+        let committed = committed.await?;
+        revoked?;
+        committed.map_err(|error| commits::commit_error(error, self.group.as_ref(), self.shared.last_problem()))
     }
 }
 

@@ -39,7 +39,7 @@ async fn commits_and_aborts(client: &Client, bootstrap: &str) -> Result<(), Erro
     producer.init_transactions().await?;
     let outside = producer.send(record(0, "x")).await.expect_err("no transaction is open");
     assert!(outside.to_string().contains("begin one before sending"), "{outside}");
-    let group = GroupMetadata { group_id: readers(), generation: -1, member_id: "".into(), instance_id: None };
+    let group = GroupMetadata::without_member(readers());
     for (offset, commits) in [(5, true), (6, false), (7, true)] {
         producer.begin_transaction()?;
         let stored = producer.send(record(0, "a")).await?;
@@ -67,7 +67,7 @@ async fn commits_and_aborts(client: &Client, bootstrap: &str) -> Result<(), Erro
 /// A `read_committed` consumer waits for open transactions and skips aborted ones.
 async fn isolates(client: &Client, bootstrap: &str) -> Result<(), Error> {
     let end = client.list_offsets([topic_partition(0)], OffsetSpec::Latest).await?[&topic_partition(0)];
-    let consumer = client.consumer(ConsumerOptions { read_committed: true, ..ConsumerOptions::default() });
+    let consumer = client.consumer(ConsumerOptions::default());
     consumer.assign([(topic_partition(0), end)]).await?;
     let producer = producer(bootstrap, "three")?;
     producer.init_transactions().await?;
@@ -155,7 +155,7 @@ fn transactions_are_atomic_at_every_transaction_version() {
             client.delete_group(readers()).await?;
         }
         isolates(&client, &bootstrap).await?;
-        let consumer = client.consumer(ConsumerOptions::default());
+        let consumer = client.consumer(ConsumerOptions { read_committed: false, ..ConsumerOptions::default() });
         consumer.assign([(topic_partition(0), Some(Offset(0)))]).await?;
         let values: Vec<_> = read(&consumer, 4).await?.into_iter().filter_map(|record| record.value).collect();
         assert_eq!(values[..4], ["a", "a", "a", "e"]);

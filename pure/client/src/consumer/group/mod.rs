@@ -5,6 +5,7 @@
 
 mod classic;
 mod commits;
+mod expiry;
 mod heartbeats;
 mod responses;
 
@@ -12,6 +13,7 @@ use super::assignor::{Assignor, Members};
 use super::fetcher::{Fetcher, Mode};
 use super::notices::{Notices, Streak};
 use super::offsets::Commit;
+use super::session::Session;
 use super::{
     CommitError, ConsumerEvent, Context, GroupOptions, GroupProtocol, Position, TopicPartition, partitions_of,
 };
@@ -52,6 +54,17 @@ pub struct GroupMetadata {
     pub member_id: Text,
     /// `group.instance.id`
     pub instance_id: Option<Text>,
+    /// The only partitions whose offsets may be committed, or `None` for a consumer that does not subscribe. The
+    /// coordinator cannot check this: it accepts any offsets from a current member, and from one without a generation.
+    pub partitions: Option<BTreeSet<TopicPartition>>,
+}
+
+impl GroupMetadata {
+    /// For committing a group's offsets without being its member. Nothing fences such a commit.
+    #[must_use]
+    pub fn without_member(group_id: Text) -> GroupMetadata {
+        GroupMetadata { group_id, generation: -1, member_id: Text::default(), instance_id: None, partitions: None }
+    }
 }
 
 /// The state of one group member.
@@ -74,6 +87,11 @@ pub struct Group {
     /// release.
     surplus: BTreeSet<TopicPartition>,
     revoking: BTreeSet<TopicPartition>,
+    /// The partitions that were revoked or lost since records were last returned. The application may still hold records
+    /// of them, which another member may have processed even if this one owns them again.
+    interrupted: BTreeSet<TopicPartition>,
+    /// The application has subscribed, and has not assigned partitions itself since.
+    has_subscribed: bool,
     /// The last assignment, kept even after its revocation.
     previous: BTreeSet<TopicPartition>,
     previous_generation: i32,
@@ -81,6 +99,12 @@ pub struct Group {
     heartbeats: Heartbeats,
     heartbeat: Option<Call>,
     next_heartbeat: Instant,
+    /// When `heartbeat` was sent, and when the last SyncGroup was.
+    heartbeat_sent_at: Instant,
+    sync_sent_at: Instant,
+    /// The heartbeat in flight beside a JoinGroup or SyncGroup, and when it was sent.
+    keepalive: Option<(Call, Instant)>,
+    session: Session,
     next_auto_commit: Instant,
     commits: BTreeMap<Call, Commit>,
     held: Vec<(Commit, Instant)>,
@@ -113,12 +137,16 @@ pub struct Group {
 /// Calls from the application.
 impl Group {
     pub fn new(options: GroupOptions, rack: Text) -> Group {
-        Group { options, rack, generation: -1, previous_generation: -1, ..Group::default() }
+        let session = match options.protocol {
+            GroupProtocol::Classic => Session::with_timeout(options.session_timeout_ms),
+            GroupProtocol::Consumer => Session::with_config("consumer.session.timeout.ms"),
+        };
+        Group { options, rack, session, generation: -1, previous_generation: -1, ..Group::default() }
     }
 
     pub fn subscribe(&mut self, topics: BTreeSet<Text>) {
         self.topics = topics;
-        self.is_manual = false;
+        (self.is_manual, self.has_subscribed) = (false, true);
     }
 
     /// Leaves the group without closing: a later subscription joins again.
@@ -131,16 +159,16 @@ impl Group {
         self.awaiting_offsets.clear();
         self.is_manual = false;
         self.member_id = Text::default();
-        self.owned.clear();
+        self.interrupted.append(&mut self.owned);
         self.lose(context, fetcher);
     }
 
     /// Assigns partitions manually, starting from the group's committed offsets.
     pub fn assign(&mut self, now: Instant, awaiting_offsets: BTreeSet<TopicPartition>) {
+        self.paused.retain(|partition| awaiting_offsets.contains(partition));
         self.awaiting_offsets = awaiting_offsets;
-        self.paused.clear();
         self.offset_fetch = None;
-        self.is_manual = true;
+        (self.is_manual, self.has_subscribed) = (true, false);
         self.next_auto_commit = now.plus_ms(self.options.auto_commit_ms.unwrap_or(0));
     }
 
@@ -211,6 +239,12 @@ impl Group {
         self.polled_at = now;
     }
 
+    pub fn on_records_returned(&mut self) {
+        if !self.interrupted.is_empty() {
+            self.interrupted.clear();
+        }
+    }
+
     pub fn is_revoking(&self) -> bool {
         self.phase == Phase::Revoking
     }
@@ -250,6 +284,7 @@ impl Group {
             generation: self.generation,
             member_id: self.member_id.clone(),
             instance_id: self.options.instance_id.clone(),
+            partitions: self.has_subscribed.then(|| &self.owned - &self.interrupted),
         }
     }
 }
@@ -269,7 +304,8 @@ impl Group {
             self.overdue_at(),
         ];
         let held = self.held.iter().map(|(_, until)| *until);
-        times.into_iter().flatten().chain(held).filter(|at| *at > self.now).min()
+        let session = self.session.timers().into_iter().filter(|_| !self.owned.is_empty());
+        times.into_iter().flatten().chain(held).chain(session).filter(|at| *at > self.now).min()
     }
 
     /// When `max.poll.interval.ms` expires.
@@ -287,6 +323,7 @@ impl Group {
         if self.overdue_at().is_some_and(|at| at <= now) {
             self.leave_after_poll_timeout(context, fetcher);
         }
+        self.watch_session(context, fetcher);
         for (commit, _) in self.held.extract_if(.., |(_, until)| *until <= now) {
             let failure = if commit.retried_since.is_some() { Failure::TimedOut } else { Failure::NotSent };
             commit.done(context.events, Err(CommitError::Failed(failure)));
@@ -306,6 +343,7 @@ impl Group {
         for commit in std::mem::take(&mut self.held).into_iter().filter_map(|(commit, _)| commit.rest()) {
             self.send_commit(context, node, commit);
         }
+        self.keep_alive(context, node);
         // The last commit needs the generation that a cooperative rebalance is about to return.
         let is_rejoining = matches!(self.phase, Phase::Joining(_) | Phase::Assigning(_) | Phase::Syncing(_));
         if self.closing && !(is_rejoining && !self.owned.is_empty() && self.options.auto_commit_ms.is_some()) {
@@ -320,6 +358,10 @@ impl Group {
             Phase::Assigning(until) => self.plan(context, node, until),
             Phase::Stable => self.drive_stable(context, node, fetcher),
             Phase::Committing | Phase::Joining(_) | Phase::Syncing(_) | Phase::Leaving(_) | Phase::Left => {}
+        }
+        // Ahead of the offsets, so that the timeout is known before any record.
+        if self.generation >= 0 {
+            self.session.describe(now, context.cluster, &self.options.id, node);
         }
         self.fetch_offsets(context, node);
     }
@@ -354,6 +396,7 @@ impl Group {
         for partition in partitions {
             fetcher.unassign(partition);
             self.owned.remove(partition);
+            self.interrupted.insert(partition.clone());
             self.awaiting_offsets.remove(partition);
             self.paused.remove(partition);
         }
@@ -363,6 +406,7 @@ impl Group {
     fn lose(&mut self, context: &mut Context, fetcher: &mut Fetcher) {
         let partitions: Vec<TopicPartition> = std::mem::take(&mut self.owned).into_iter().collect();
         partitions.iter().for_each(|partition| fetcher.unassign(partition));
+        self.interrupted.extend(partitions.iter().cloned());
         self.awaiting_offsets.clear();
         self.paused.clear();
         self.surplus.clear();
@@ -373,8 +417,15 @@ impl Group {
         if !partitions.is_empty() {
             context.events.push_back(ConsumerEvent::Lost { partitions });
         }
+        if self.generation >= 0 {
+            // Sent later, they could overwrite the offsets of the next owner.
+            for (commit, _) in self.held.drain(..) {
+                let in_doubt = commit.retried_since.map(|_| CommitError::Failed(Failure::TimedOut));
+                commit.done(context.events, Err(in_doubt.unwrap_or(CommitError::NoMember)));
+            }
+        }
         self.heartbeats.forget();
-        self.heartbeat = None;
+        (self.heartbeat, self.keepalive) = (None, None);
         self.generation = -1;
         self.phase = Phase::Unjoined;
     }
