@@ -15,7 +15,7 @@ pub struct Peer {
 impl Peer {
     /// Whether the other clients have this plan's API.
     pub fn can_run(plan: &Plan) -> bool {
-        plan.is("role", "handover") && plan.is("api", "send poll stream transform")
+        plan.is("role", "handover") && plan.is("api", "send poll stream transform") && !plan.is("call", "processor")
     }
 
     /// Installs the clients, and compiles the Java worker into `directory`.

@@ -36,6 +36,10 @@ const HANDOVERS: &[&str] = &[
     "fault=stall api=transform metadata=late static=yes",
     "fault=stall api=poll commit=sync",
     "fault=cut api=poll commit=sync",
+    "fault=stall api=transform call=processor",
+    "fault=suspend api=transform call=processor",
+    "fault=cut api=transform call=processor",
+    "fault=all api=transform call=processor",
 ];
 
 /// Named choices. Those with a dot in their name, `acks` and `retries` are options of the client under test.
@@ -115,6 +119,7 @@ impl Plan {
 
     fn consumer(&mut self) {
         self.draw("api", "poll*3 stream*2 partitions*2 typed transform process*4 blocking");
+        self.draw_if(self.is("api", "transform"), "call", "manual processor", "");
         self.draw("network", "sound*2 slow cuts");
         self.draw("partitions", "1 4*3");
         self.draw("keys", "12");
@@ -130,6 +135,7 @@ impl Plan {
             self.draw("limit", "1 4 64");
             self.draw("buffer", "2000 1048576");
             self.draw("policy", "unused*2 skip retry stop");
+            self.draw("batch", "no*2 5");
         }
     }
 
@@ -171,6 +177,7 @@ impl Plan {
         self.draw("auto.commit.interval.ms", "100*2 5000");
         let listens = !self.is("api", "blocking transform") && !self.is("subscription", "assign");
         self.draw_if(listens, "listener", "none committing slow*2 blocking panicking pausing", "none");
+        self.draw_if(!self.is("listener", "none"), "form", "trait closure", "");
         self.draw_if(self.is("listener", "none"), "start", "reset committed", "reset committed listener*2");
         let is_plain = self.is("start", "reset") && self.is("api", "blocking transform process");
         self.draw_if(
@@ -206,8 +213,9 @@ impl Plan {
         }
         let is_replaced = self.is("fault", "stall suspend cut");
         let commits = if is_replaced && self.is("api", "poll stream") { "auto sync" } else { "auto" };
-        self.draw_if(self.is_exactly_once(), "commit", "transaction", commits);
+        self.draw_if(self.is("api", "transform"), "commit", "transaction", commits);
         self.draw_if(self.is("commit", "auto"), "enable.auto.commit", "true", "false");
+        self.draw_if(is_replaced && self.is("api", "process"), "batch", "no 5", "");
         self.draw_if(is_replaced, "successor", "stays leaves", "");
         self.draw_if(is_replaced, "static", "no*3 yes", "");
     }
@@ -245,11 +253,6 @@ impl Plan {
 
     pub fn number<N: std::str::FromStr + Default>(&self, name: &str) -> N {
         self.get(name).parse().unwrap_or_default()
-    }
-
-    /// Whether the application copies its input to the output topic in transactions.
-    pub fn is_exactly_once(&self) -> bool {
-        self.is("api", "transform")
     }
 
     pub fn options(&self) -> impl Iterator<Item = (&'static str, &'static str)> {

@@ -1,7 +1,7 @@
 //! Applications of the blocking API. Unless the plan has no runtime, they block one of Tokio's threads.
 
 use super::app;
-use super::consumer::report_commit;
+use super::consumer::{report_close, report_commit};
 use super::handler::Work;
 use super::producer::{begin, report};
 use std::time::Duration;
@@ -36,6 +36,7 @@ pub async fn consume(config: ConsumerConfig) -> Result<(), Error> {
     if app().command() == "drop" {
         return std::future::pending().await;
     }
-    consumer.close();
+    consumer.mark_processed();
+    report_close(consumer.close());
     Ok(())
 }

@@ -1,8 +1,9 @@
 //! The life of a group member: it subscribes, follows the director's commands, and starts again after a panic.
 
 use super::executor::{catch, sleep};
-use super::listener::{Listener, resume_paused};
-use super::{app, loops};
+use super::handler::Work;
+use super::listener::{self, resume_paused};
+use super::{app, exactly_once, loops};
 use futures_util::{FutureExt, StreamExt};
 use std::future::pending;
 use vltava_client::{Consumer, ConsumerConfig, Error, ErrorCode, PartitionIndex};
@@ -16,7 +17,7 @@ pub async fn run() -> Result<(), Error> {
         };
         match result {
             Some(Ok(())) => break,
-            Some(Err(error)) if app().plan.is("api", "transform") => report_commit(Err(error)),
+            Some(Err(error)) if app().plan.is("call", "manual") => report_commit(Err(error)),
             Some(Err(error)) if error.code() == Some(ErrorCode::UNRELEASED_INSTANCE_ID) => event!("expelled {error}"),
             Some(Err(error)) => return Err(error),
             None => event!("rewind after dropping the consumer"),
@@ -49,11 +50,12 @@ async fn session(config: ConsumerConfig) -> Result<(), Error> {
     if app().plan.is("api", "blocking") {
         return super::blocking::consume(config).await;
     }
+    if app().plan.is("call", "processor") {
+        return exactly_once::run(config, async |record| Work::begin(record).finish().await).await;
+    }
     let typed = loops::typed(Consumer::new(config)?);
     let consumer = &typed.consumer;
-    if !app().plan.is("listener", "none") {
-        consumer.set_listener(Listener).await;
-    }
+    listener::register(consumer).await;
     subscribe(consumer).await?;
     while app().command() != "close" {
         tokio::select! {
@@ -66,7 +68,8 @@ async fn session(config: ConsumerConfig) -> Result<(), Error> {
             _ => {}
         }
     }
-    typed.consumer.close().await;
+    consumer.mark_processed();
+    report_close(typed.consumer.close().await);
     Ok(())
 }
 
@@ -116,6 +119,14 @@ async fn beside_pending_stream(consumer: &Consumer) -> Result<(), Error> {
     app().command.send_replace(String::new());
     event!("obeyed");
     subscribe(consumer).await
+}
+
+/// A `close` that succeeds must have committed, which the oracle checks.
+pub fn report_close(result: Result<(), Error>) {
+    match result {
+        Err(error) if listener::has_failed(&error) => event!("rewind after {error}"),
+        result => report_commit(result),
+    }
 }
 
 pub fn report_commit(result: Result<(), Error>) {

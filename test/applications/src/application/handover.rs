@@ -2,14 +2,13 @@
 //!
 //! Member 1 meets the fault: after its first records, it exits, or parks until the director's next command.
 
-use super::consumer::{config, report_commit};
+use super::consumer::{config, report_close, report_commit};
 use super::executor::{sleep, spawn};
 use super::handler::Work;
-use super::{app, producer};
+use super::{app, exactly_once, processor, producer};
 use crate::records::id_of;
 use futures_util::StreamExt;
 use std::collections::BTreeMap;
-use std::convert::Infallible;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::time::Duration;
 use vltava_client::{ConsumedRecord, Consumer, Error, ProcessError, ProcessOptions, Producer, blocking};
@@ -26,7 +25,9 @@ pub async fn run() -> Result<(), Error> {
     while !is_closing() {
         match session().await {
             // The guide's advice is to create both clients again.
-            Err(error) if app().plan.is("api", "transform") => event!("rewind after {error}"),
+            Err(error) if app().plan.is("api", "transform") && !app().plan.is("call", "processor") => {
+                event!("rewind after {error}")
+            }
             result => return result,
         }
         sleep(300).await;
@@ -46,6 +47,9 @@ async fn send_without_closing() -> Result<(), Error> {
 }
 
 async fn session() -> Result<(), Error> {
+    if app().plan.is("call", "processor") {
+        return exactly_once::run(config(0)?, async |record| handle(vec![record]).await).await;
+    }
     let consumer = Consumer::new(config(0)?)?;
     consumer.subscribe_to([app().name.as_str()]).await?;
     match app().plan.get("api") {
@@ -55,7 +59,7 @@ async fn session() -> Result<(), Error> {
         _ => serial(&consumer).await?,
     }
     if app().member != 1 || !app().plan.is("ending", "drop") {
-        consumer.close().await;
+        report_close(consumer.close().await);
     }
     Ok(())
 }
@@ -108,15 +112,11 @@ async fn partitions(consumer: &Consumer) -> Result<(), Error> {
 
 async fn process(consumer: &Consumer) -> Result<(), Error> {
     let options = ProcessOptions::new(app().plan.number("limit")).drain_timeout(Duration::from_secs(1));
-    let handler = async |_, record| {
-        if app().plan.is("fault", "restart rebalance") {
-            handle_slow_keys(record).await;
-        } else {
-            handle(vec![record]).await;
-        }
-        Ok::<(), Infallible>(())
+    let handler = async |records| {
+        handle(records).await;
+        Ok(())
     };
-    match consumer.process(options.shutdown(closing()), handler).await {
+    match processor::process(consumer, options.shutdown(closing()), handler).await {
         Ok(()) => {}
         // Its last commit does not wait for a broker that is down.
         Err(ProcessError::Consumer(error @ Error::TimedOut { .. })) => event!("expelled {error}"),
@@ -160,6 +160,10 @@ async fn handle(records: Vec<ConsumedRecord>) {
         if app().plan.is("fault", "all") {
             sleep(5).await;
         }
+        // A slow key outlasts the drain of member 1.
+        if app().plan.is("fault", "restart rebalance") && app().member == 1 && app().records.is_slow(work.id) {
+            app().commanded(|command| command == "resume").await;
+        }
         work.finish().await;
     }
 }
@@ -177,15 +181,6 @@ async fn park(records: &[ConsumedRecord]) {
     event!("parked{}", String::from_iter(held.iter().map(|record| format!(" {}", id(record)))));
     let resumed = app().commanded(|command| !command.is_empty());
     if is_blocking { blocking::wait(resumed) } else { resumed.await }
-}
-
-/// A slow key outlasts the drain of member 1.
-async fn handle_slow_keys(record: ConsumedRecord) {
-    let work = Work::begin(record);
-    if app().member == 1 && app().records.is_slow(work.id) {
-        app().commanded(|command| command == "resume").await;
-    }
-    work.finish().await;
 }
 
 fn id(record: &ConsumedRecord) -> i64 {

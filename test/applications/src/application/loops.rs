@@ -3,7 +3,7 @@
 use super::consumer::{may_rebalance, report_commit};
 use super::executor::{cancellable, catch, insist, spawn};
 use super::handler::Work;
-use super::{app, planned_panic, producer};
+use super::{app, listener, planned_panic, producer};
 use crate::records::{START, id_of};
 use futures_util::StreamExt;
 use std::collections::BTreeMap;
@@ -131,6 +131,7 @@ async fn recover(consumer: &Consumer, error: Error) -> Result<(), Error> {
             report_commit(consumer.seek(partition, START).await);
             Ok(())
         }
+        error if listener::has_failed(&error) => Ok(()),
         error => Err(error),
     }
 }

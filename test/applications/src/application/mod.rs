@@ -9,6 +9,7 @@ macro_rules! event {
 
 mod blocking;
 mod consumer;
+mod exactly_once;
 mod executor;
 mod handler;
 mod handover;

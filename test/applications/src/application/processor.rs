@@ -1,8 +1,8 @@
 //! Concurrent processing, with handlers that fail and each policy for that.
 
-use super::app;
 use super::executor::{catch, sleep};
 use super::handler::Work;
+use super::{app, listener, planned_panic};
 use crate::records::id_of;
 use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
 use std::time::Duration;
@@ -20,10 +20,11 @@ pub async fn run(consumer: &Consumer) -> Result<(), Error> {
             .on_failure(decide)
             .shutdown(app().commanded(|command| command == "close"));
         tokio::select! {
-            result = catch(consumer.process(options, move |_, record| handle(record, failures))) => match result {
+            result = catch(process(consumer, options, |records| handle(records, failures))) => match result {
                 Some(Ok(())) => return Ok(()),
                 // Its last commit does not wait for a broker that is down.
                 Some(Err(ProcessError::Consumer(error @ Error::TimedOut { .. }))) => event!("expelled {error}"),
+                Some(Err(ProcessError::Consumer(error))) if listener::has_failed(&error) => {}
                 Some(Err(ProcessError::Consumer(error))) => return Err(error),
                 Some(Err(error)) => assert!(plan.is("policy", "stop"), "{error}"),
                 None => assert!(plan.is("listener", "panicking"), "a handler's panic ended `process`"),
@@ -34,12 +35,41 @@ pub async fn run(consumer: &Consumer) -> Result<(), Error> {
     }
 }
 
-async fn handle(record: ConsumedRecord, failures: &AtomicU32) -> Result<(), &'static str> {
-    let work = Work::begin(record);
-    if work.id % 41 == 7 && app().plan.is("policy", "skip retry stop") && failures.fetch_add(1, Relaxed) < 5 {
-        return Err("a planned failure");
+/// Calls `process`, or `process_batches` if the plan has a batch size.
+pub async fn process<F: Future<Output = Result<(), &'static str>> + Send>(
+    consumer: &Consumer,
+    options: ProcessOptions<'_>,
+    handler: impl Fn(Vec<ConsumedRecord>) -> F + Send + Sync,
+) -> Result<(), ProcessError> {
+    let records_max = app().plan.number("batch");
+    if records_max == 0 {
+        return consumer.process(options, |_, record| handler(vec![record])).await;
     }
-    work.finish().await;
+    let handler = |_, records: Vec<ConsumedRecord>| {
+        if !(1..=records_max).contains(&records.len()) {
+            event!("error a batch has {} records", records.len());
+        }
+        handler(records)
+    };
+    consumer.process_batches(options, records_max, handler).await
+}
+
+async fn handle(records: Vec<ConsumedRecord>, failures: &AtomicU32) -> Result<(), &'static str> {
+    let is_bad = |record: &ConsumedRecord| id_of(record.value.as_ref()).is_some_and(|id| id % 41 == 7);
+    let fails =
+        records.iter().any(is_bad) && app().plan.is("policy", "skip retry stop") && failures.fetch_add(1, Relaxed) < 5;
+    for (index, record) in records.into_iter().enumerate() {
+        let work = Work::begin(record);
+        if fails {
+            return Err("a planned failure");
+        }
+        let Some(()) = catch(work.finish()).await else {
+            if index > 0 {
+                event!("rewind to the start of a batch that panics");
+            }
+            planned_panic();
+        };
+    }
     Ok(())
 }
 

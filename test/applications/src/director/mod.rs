@@ -130,7 +130,7 @@ impl Director<'_> {
             self.proxy = vec![host, port.to_string(), proxy.to_string()];
         }
         let only_produces = plan.is("role", "producer") || plan.is("fault", "unclosed");
-        if !only_produces && !plan.is_exactly_once() {
+        if !only_produces && !plan.is("api", "transform") {
             return self.direct_consumers().await;
         }
         let output = topics::create(&self.admin, &format!("{}-output", self.name), plan.number("partitions")).await?;
@@ -179,7 +179,7 @@ impl Director<'_> {
         }
         self.until("all records", |it| it.inputs.iter().all(|(id, ..)| it.ended.contains(id))).await?;
         // Otherwise the run could end before the survivors have taken over.
-        if plan.is_exactly_once() || plan.is("api", "process") && plan.is("group", "kill") {
+        if plan.is("api", "transform") || plan.is("api", "process") && plan.is("group", "kill") {
             self.until_committed().await?;
         }
         Ok(())
@@ -242,7 +242,7 @@ impl Director<'_> {
 
     async fn reap(&mut self, member: u32) -> Result {
         self.until(&format!("member {member} to exit"), |it| !it.members.contains_key(&member)).await?;
-        if self.plan.is_exactly_once() {
+        if self.plan.is("api", "transform") {
             self.producer(Some(member)).await?;
         }
         Ok(())

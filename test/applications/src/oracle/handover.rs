@@ -11,7 +11,7 @@ impl Oracle<'_> {
         }
         self.check_commits_advance();
         // A transaction's writes count only if it commits, which the output topic shows.
-        if !self.plan.is_exactly_once() {
+        if !self.plan.is("api", "transform") {
             self.check_store();
         }
     }

@@ -58,7 +58,8 @@ impl<'a> Oracle<'a> {
     }
 
     fn check_stored(&mut self, sends: &mut BTreeMap<i64, Sent<'a>>) {
-        let is_exact = !self.may_retry() || self.plan.is("enable.idempotence", "true") || self.plan.is_exactly_once();
+        let is_exact =
+            !self.may_retry() || self.plan.is("enable.idempotence", "true") || self.plan.is("api", "transform");
         let uses_keys = !self.plan.is("partitioner", "class") && !self.plan.is("partitioner.ignore.keys", "true");
         let (records, mut latest, mut partitions) = (Records::of(self.plan), BTreeMap::new(), BTreeMap::new());
         for event in self.events {
