@@ -5,6 +5,7 @@ mod basics;
 mod consuming;
 mod enqueueing;
 mod exactly_once;
+mod exits;
 mod failures;
 mod fake;
 mod guides;
