@@ -25,6 +25,8 @@ pub enum Error {
     BadOption(String),
     /// A key or value could not be serialized or deserialized.
     Serialization(String),
+    /// The schema registry is unreachable or has refused a request. The record is not at fault, so do not skip it.
+    SchemaRegistry(String),
     /// A transactional operation failed. Its [`ErrorGroup`] says how to recover.
     Transaction(TransactionError),
     /// The rebalance listener has failed with this message.
@@ -69,6 +71,7 @@ impl Error {
             Error::BadAddress(_)
             | Error::BadOption(_)
             | Error::Serialization(_)
+            | Error::SchemaRegistry(_)
             | Error::Unreachable { .. }
             | Error::Authentication(_)
             | Error::TimedOut { .. }
@@ -145,6 +148,7 @@ impl fmt::Display for Error {
             Error::BadOption(problem) | Error::Serialization(problem) | Error::Authentication(problem) => {
                 f.write_str(problem)
             }
+            Error::SchemaRegistry(problem) => f.write_str(problem),
             Error::Listener(why) => write!(f, "the rebalance listener failed: {why}"),
             Error::Closed => f.write_str("the client is closed"),
             Error::BadPattern(why) => write!(f, "invalid topic pattern {why}"),

@@ -17,6 +17,7 @@ mod ownership;
 mod partition_streams;
 mod processing;
 mod producing;
+mod schemas;
 mod secured;
 mod security;
 mod sharing;
