@@ -124,7 +124,12 @@ impl Plan {
         self.draw("partitions", "1 4*3");
         self.draw("keys", "12");
         self.draw("input", "plain*2 transactions");
-        self.draw("isolation.level", "read_uncommitted read_committed");
+        self.draw_if(
+            self.is("call", "processor"),
+            "isolation.level",
+            "read_committed",
+            "read_uncommitted read_committed",
+        );
         self.draw("max.poll.records", "1 7 500*2");
         self.draw("max.partition.fetch.bytes", "700 1048576");
         self.draw("handler", "quick slow*3 blocking stalling panicking*2");
