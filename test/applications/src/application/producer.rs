@@ -42,8 +42,9 @@ pub fn config(options: Vec<(&str, &str)>, is_transactional: bool) -> Result<Prod
     let id = format!("{}-{}", app().name, app().member);
     let mut options = [&options[..], &[("bootstrap.servers", &app().bootstrap)]].concat();
     if is_transactional {
-        // With faults at random times, a transaction's pending offsets can block the next owner until it times out.
-        let timeout_ms = if app().plan.is("fault", "all") { "8000" } else { "600000" };
+        // A fault in the middle of a commit leaves pending offsets, which block the next owner until they time out.
+        let commits_while_parked = app().plan.is("call", "processor") && app().plan.is("fault", "suspend cut");
+        let timeout_ms = if commits_while_parked || app().plan.is("fault", "all") { "8000" } else { "600000" };
         options.extend([("transactional.id", id.as_str()), ("transaction.timeout.ms", timeout_ms)]);
     }
     let mut config = ProducerConfig::from_map(options)?;
