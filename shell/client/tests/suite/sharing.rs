@@ -281,13 +281,33 @@ fn processing_renews_the_lock_of_a_long_job() {
         configure_group(&client, &[("share.record.lock.duration.ms", "15000")]).await?;
         let consumer = member(bootstrap, &[])?;
         let handler = async |_, _| {
-            until(|| consumer.metrics().acknowledgements == 2).await;
+            until(|| consumer.metrics().acknowledgements >= 2).await;
             Ok::<(), Error>(())
         };
-        let is_accepted = until(|| consumer.metrics().acknowledgements == 3);
+        let is_accepted = until(|| consumer.metrics().acknowledgements >= 3);
         consumer.process(ProcessOptions::new(1).shutdown(is_accepted), handler).await.expect("it shuts down");
         let ShareConsumerMetrics { records, acknowledgements_failed, .. } = consumer.metrics();
         assert_eq!((records, acknowledgements_failed), (1, 0));
+        consumer.close().await
+    });
+}
+
+#[test]
+fn processing_cancels_a_handler_whose_lock_was_not_renewed() {
+    with_queue(&["long"], async |bootstrap, client| {
+        let configs = [("share.record.lock.duration.ms", "15000"), ("share.renew.acknowledge.enable", "false")];
+        configure_group(&client, &configs).await?;
+        let (consumer, running) = (member(bootstrap, &[])?, tokio::sync::Mutex::new(()));
+        let handler = async |_, _| {
+            let _running = running.lock().await;
+            std::future::pending::<Result<(), Error>>().await
+        };
+        let is_cancelled = async {
+            until(|| running.try_lock().is_err()).await;
+            drop(in_time(running.lock()).await);
+        };
+        let options = ProcessOptions::new(1).drain_timeout(Duration::ZERO).shutdown(is_cancelled);
+        consumer.process(options, handler).await.expect("it shuts down");
         consumer.close().await
     });
 }
