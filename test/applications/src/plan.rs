@@ -25,7 +25,7 @@ const HANDOVERS: &[&str] = &[
     "fault=cut api=poll commit=auto",
     "fault=cut api=stream",
     "fault=cut api=partitions",
-    "fault=cut api=process",
+    "fault=cut api=process batch=no",
     "fault=cut api=transform metadata=late",
     "fault=all api=transform metadata=late",
     "fault=deleted api=poll",
@@ -40,6 +40,7 @@ const HANDOVERS: &[&str] = &[
     "fault=suspend api=transform call=processor",
     "fault=cut api=transform call=processor",
     "fault=all api=transform call=processor",
+    "fault=cut api=process batch=5",
 ];
 
 /// Named choices. Those with a dot in their name, `acks` and `retries` are options of the client under test.
@@ -119,7 +120,7 @@ impl Plan {
 
     fn consumer(&mut self) {
         self.draw("api", "poll*3 stream*2 partitions*2 typed transform process*4 blocking");
-        self.draw_if(self.is("api", "transform"), "call", "manual processor", "");
+        self.draw_if(self.is("api", "transform"), "call", "manual*2 processor", "");
         self.draw("network", "sound*2 slow cuts");
         self.draw("partitions", "1 4*3");
         self.draw("keys", "12");
@@ -319,6 +320,8 @@ mod tests {
         let guides = [include_str!("../../../docs/producer.md"), include_str!("../../../docs/consumer.md")].concat();
         // These name something, so the application sets them itself.
         let mut set = vec!["bootstrap.servers", "group.id", "group.instance.id", "transactional.id"];
+        // It derives this one from the plan's fault.
+        set.push("transaction.timeout.ms");
         GATE.for_each(|seed| set.extend(Plan::new(seed).options().map(|(name, _)| name)));
         let names = vltava_client::definitions(vltava_client::PRODUCER | vltava_client::CONSUMER).map(|it| it.name);
         let is_in_guides = |name: &&str| guides.split(['`', '"', '=']).any(|word| word == *name);
