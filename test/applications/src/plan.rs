@@ -3,6 +3,46 @@
 use std::fmt;
 use types::Rng;
 
+/// Seeds repeat in rounds: this many draw a producer or a group, and then each of the [`HANDOVERS`] has one.
+const DRAWN: u64 = 80;
+pub const ROUND: u64 = DRAWN + HANDOVERS.len() as u64;
+
+/// The ways in which a worker stops being the owner, and the defaults that decide what the next one reads.
+const HANDOVERS: &[&str] = &[
+    "fault=unclosed api=send",
+    "fault=partial api=poll ending=close",
+    "fault=partial api=stream ending=close",
+    "fault=restart api=process",
+    "fault=rebalance api=process",
+    "fault=stall api=poll",
+    "fault=stall api=stream",
+    "fault=stall api=process",
+    "fault=stall api=transform metadata=late static=no",
+    "fault=suspend api=stream",
+    "fault=suspend api=partitions",
+    "fault=suspend api=process",
+    "fault=suspend api=transform metadata=late",
+    "fault=cut api=poll commit=auto",
+    "fault=cut api=stream",
+    "fault=cut api=partitions",
+    "fault=cut api=process batch=no",
+    "fault=cut api=transform metadata=late",
+    "fault=all api=transform metadata=late",
+    "fault=deleted api=poll",
+    "fault=deleted api=process",
+    "fault=aborted api=poll input=transactions",
+    "fault=partial api=poll ending=drop",
+    "fault=stall api=transform metadata=early",
+    "fault=stall api=transform metadata=late static=yes",
+    "fault=stall api=poll commit=sync",
+    "fault=cut api=poll commit=sync",
+    "fault=stall api=transform call=processor",
+    "fault=suspend api=transform call=processor",
+    "fault=cut api=transform call=processor",
+    "fault=all api=transform call=processor",
+    "fault=cut api=process batch=5",
+];
+
 /// Named choices. Those with a dot in their name, `acks` and `retries` are options of the client under test.
 #[derive(Clone, Default)]
 pub struct Plan {
@@ -21,8 +61,13 @@ struct Choice {
 impl Plan {
     pub fn new(seed: u64) -> Plan {
         let mut plan = Plan { seed, choices: Vec::new() };
-        plan.draw("role", "producer*2 consumer*3");
+        let handover = (DRAWN..).zip(HANDOVERS).find(|(index, _)| *index == seed % ROUND);
+        plan.draw_if(handover.is_some(), "role", "handover", "producer*2 consumer*3");
         plan.draw("runtime", "current-thread*2 multi-thread*2 none");
+        if let Some((_, scenario)) = handover {
+            plan.handover(scenario);
+            return plan;
+        }
         plan.draw("cancel", "never timer anywhere");
         plan.draw("load", "light*24 bulk");
         match (plan.get("role"), plan.get("load")) {
@@ -75,11 +120,17 @@ impl Plan {
 
     fn consumer(&mut self) {
         self.draw("api", "poll*3 stream*2 partitions*2 typed transform process*4 blocking");
+        self.draw_if(self.is("api", "transform"), "call", "manual*2 processor", "");
         self.draw("network", "sound*2 slow cuts");
         self.draw("partitions", "1 4*3");
         self.draw("keys", "12");
         self.draw("input", "plain*2 transactions");
-        self.draw("isolation.level", "read_uncommitted read_committed");
+        self.draw_if(
+            self.is("call", "processor"),
+            "isolation.level",
+            "read_committed",
+            "read_uncommitted read_committed",
+        );
         self.draw("max.poll.records", "1 7 500*2");
         self.draw("max.partition.fetch.bytes", "700 1048576");
         self.draw("handler", "quick slow*3 blocking stalling panicking*2");
@@ -90,6 +141,7 @@ impl Plan {
             self.draw("limit", "1 4 64");
             self.draw("buffer", "2000 1048576");
             self.draw("policy", "unused*2 skip retry stop");
+            self.draw("batch", "no*2 5");
         }
     }
 
@@ -131,6 +183,7 @@ impl Plan {
         self.draw("auto.commit.interval.ms", "100*2 5000");
         let listens = !self.is("api", "blocking transform") && !self.is("subscription", "assign");
         self.draw_if(listens, "listener", "none committing slow*2 blocking panicking pausing", "none");
+        self.draw_if(!self.is("listener", "none"), "form", "trait closure", "");
         self.draw_if(self.is("listener", "none"), "start", "reset committed", "reset committed listener*2");
         let is_plain = self.is("start", "reset") && self.is("api", "blocking transform process");
         self.draw_if(
@@ -150,9 +203,35 @@ impl Plan {
         self.fix("limit=64 buffer=1048576 fetch.max.bytes=1048576 max.partition.fetch.bytes=262144");
     }
 
+    /// Leaves `auto.offset.reset` and `isolation.level` at the client's defaults.
+    fn handover(&mut self, scenario: &'static str) {
+        self.fix(scenario);
+        self.fix("network=sound partitions=4 keys=12");
+        if self.is("api", "send") {
+            return;
+        }
+        self.fix("start=committed limit=8 max.poll.records=7 auto.commit.interval.ms=100");
+        self.draw_if(self.is("fault", "stall"), "max.poll.interval.ms", "6000", "120000");
+        self.draw("group.protocol", "classic consumer");
+        if self.is("group.protocol", "classic") {
+            self.draw("partition.assignment.strategy", "range cooperative-sticky");
+            self.fix("session.timeout.ms=6000 heartbeat.interval.ms=500");
+        }
+        let is_replaced = self.is("fault", "stall suspend cut");
+        let commits = if is_replaced && self.is("api", "poll stream") { "auto sync" } else { "auto" };
+        self.draw_if(self.is("api", "transform"), "commit", "transaction", commits);
+        self.draw_if(self.is("commit", "auto"), "enable.auto.commit", "true", "false");
+        self.draw_if(is_replaced && self.is("api", "process"), "batch", "no 5", "");
+        self.draw_if(is_replaced, "successor", "stays leaves", "");
+        self.draw_if(is_replaced, "static", "no*3 yes", "");
+    }
+
     /// Chooses among words, of which `word*3` has three times the weight. Each name has its own random number, so that a
-    /// new choice leaves the others as they are.
+    /// new choice leaves the others as they are. An earlier choice of the name stands.
     fn draw(&mut self, name: &'static str, among: &'static str) {
+        if !self.get(name).is_empty() {
+            return;
+        }
         let values = Vec::from_iter(weighted(among));
         let random = name.bytes().fold(self.seed, |state, byte| Rng::new(state).next_u64() ^ u64::from(byte));
         let index = usize::try_from(Rng::new(random).below(values.len() as u64)).expect("it is below a length");
@@ -187,10 +266,6 @@ impl Plan {
             .iter()
             .map(|it| (it.name, it.value))
             .filter(|(name, _)| name.contains('.') || ["acks", "retries"].contains(name))
-    }
-
-    pub fn is_supported(&self) -> bool {
-        cfg!(feature = "current") || !(self.is("runtime", "none") || self.is("api", "try_send blocking process"))
     }
 }
 
@@ -245,6 +320,8 @@ mod tests {
         let guides = [include_str!("../../../docs/producer.md"), include_str!("../../../docs/consumer.md")].concat();
         // These name something, so the application sets them itself.
         let mut set = vec!["bootstrap.servers", "group.id", "group.instance.id", "transactional.id"];
+        // It derives this one from the plan's fault.
+        set.push("transaction.timeout.ms");
         GATE.for_each(|seed| set.extend(Plan::new(seed).options().map(|(name, _)| name)));
         let names = vltava_client::definitions(vltava_client::PRODUCER | vltava_client::CONSUMER).map(|it| it.name);
         let is_in_guides = |name: &&str| guides.split(['`', '"', '=']).any(|word| word == *name);

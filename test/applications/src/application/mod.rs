@@ -7,15 +7,15 @@ macro_rules! event {
     }};
 }
 
-#[cfg(feature = "current")]
 mod blocking;
 mod consumer;
+mod exactly_once;
 mod executor;
 mod handler;
+mod handover;
 mod heap;
 mod listener;
 mod loops;
-#[cfg(feature = "current")]
 mod processor;
 mod producer;
 
@@ -62,7 +62,6 @@ pub fn run(arguments: &[String]) -> crate::Result {
         proxy,
         command: watch::Sender::default(),
     });
-    #[cfg(feature = "current")]
     tracing_subscriber::fmt().with_ansi(false).with_max_level(tracing_subscriber::filter::LevelFilter::DEBUG).init();
     std::panic::set_hook(Box::new(|panic| event!("error {}", panic.to_string().replace('\n', " "))));
     std::thread::spawn(|| {
@@ -78,7 +77,11 @@ pub fn run(arguments: &[String]) -> crate::Result {
         }
     });
     executor::block_on(async {
-        let result = if app().plan.is("role", "producer") { producer::run().await } else { consumer::run().await };
+        let result = match app().plan.get("role") {
+            "producer" => producer::run().await,
+            "handover" => Box::pin(handover::run()).await,
+            _ => consumer::run().await,
+        };
         result.unwrap_or_else(|error| event!("error {error}"));
     });
     event!("memory {}", heap::peak_bytes());

@@ -15,7 +15,6 @@ pub async fn run() -> Result<(), Error> {
     let (plan, count) = (&app().plan, app().records.count);
     let is_transactional = plan.is("transactions", "yes");
     let config = config(plan.options().collect(), is_transactional)?;
-    #[cfg(feature = "current")]
     if plan.is("api", "blocking") {
         return super::blocking::produce(config);
     }
@@ -32,7 +31,6 @@ pub async fn run() -> Result<(), Error> {
             assert!(result.is_err(), "a record above max.request.size was accepted");
         }
     }
-    #[cfg(feature = "current")]
     if producer.may_have_lost_records() {
         event!("lossy");
     }
@@ -44,7 +42,10 @@ pub fn config(options: Vec<(&str, &str)>, is_transactional: bool) -> Result<Prod
     let id = format!("{}-{}", app().name, app().member);
     let mut options = [&options[..], &[("bootstrap.servers", &app().bootstrap)]].concat();
     if is_transactional {
-        options.extend([("transactional.id", id.as_str()), ("transaction.timeout.ms", "600000")]);
+        // A fault in the middle of a commit leaves pending offsets, which block the next owner until they time out.
+        let commits_while_parked = app().plan.is("call", "processor") && app().plan.is("fault", "suspend cut");
+        let timeout_ms = if commits_while_parked || app().plan.is("fault", "all") { "8000" } else { "600000" };
+        options.extend([("transactional.id", id.as_str()), ("transaction.timeout.ms", timeout_ms)]);
     }
     let mut config = ProducerConfig::from_map(options)?;
     match app().plan.get("partitioner") {
@@ -144,7 +145,6 @@ async fn send(producer: &Producer, id: i64, record: ProducerRecord) -> Result<De
             let empty = ProducerRecord { key: None, value: None, ..record };
             typed.send(empty, app().records.key(id).as_ref(), Some(&id)).await
         }
-        #[cfg(feature = "current")]
         "try_send" => match producer.try_send(record) {
             Ok(delivery) => Ok(delivery),
             Err(vltava_client::TrySendError::Full(record)) => producer.send(*record).await,
