@@ -92,7 +92,7 @@ impl Worker {
     }
 
     async fn produce(&self, topic: &str) -> Outcome {
-        let producer = self.client.producer(ProducerOptions::default());
+        let producer = self.client.producer(crashing());
         loop {
             self.send(&producer, topic, false).await?;
             self.end_round().await;
@@ -100,7 +100,7 @@ impl Worker {
     }
 
     async fn transact(&self) -> Outcome {
-        let options = ProducerOptions { transactional_id: Some(TRANSACTIONAL_ID.into()), ..ProducerOptions::default() };
+        let options = ProducerOptions { transactional_id: Some(TRANSACTIONAL_ID.into()), ..crashing() };
         let producer = self.client.producer(options);
         producer.init_transactions().await?;
         loop {
@@ -166,4 +166,9 @@ impl Worker {
         self.ledger.lock().rounds[self.role as usize] += 1;
         tokio::time::sleep(PAUSE).await;
     }
+}
+
+/// A producer that neither flushes nor aborts when it is dropped.
+fn crashing() -> ProducerOptions {
+    ProducerOptions { drop_timeout_ms: 0, ..ProducerOptions::default() }
 }

@@ -85,7 +85,7 @@ impl Load {
         let worker = &mut self.creator;
         let name = format!("new-{}", worker.round.lock().index);
         worker.client.try_create_topic(NewTopic { name: name.as_str().into(), ..NewTopic::default() }, false).await?;
-        let producer = worker.client.producer(ProducerOptions::default());
+        let producer = worker.client.producer(ProducerOptions { drop_timeout_ms: 0, ..ProducerOptions::default() });
         let sent = worker.send(&producer, (&name, 0), SMALL_BYTES, Status::Unknown).await?;
         worker.acknowledge([sent.stored().await?]);
         Ok(())
@@ -122,7 +122,7 @@ struct Worker {
 
 impl Worker {
     async fn produce(mut self, bytes: (u64, u64)) -> Outcome {
-        let producer = self.client.producer(ProducerOptions::default());
+        let producer = self.client.producer(ProducerOptions { drop_timeout_ms: 0, ..ProducerOptions::default() });
         while !*self.is_cut.borrow() {
             let mut pending = Vec::new();
             for _ in 0..if bytes == LARGE_BYTES { 1 } else { 1 + self.rng.below(8) } {
@@ -140,7 +140,8 @@ impl Worker {
     }
 
     async fn pay(mut self, payer: &'static str, crashes: bool) -> Outcome {
-        let options = ProducerOptions { transactional_id: Some(payer.into()), ..ProducerOptions::default() };
+        let options =
+            ProducerOptions { transactional_id: Some(payer.into()), drop_timeout_ms: 0, ..ProducerOptions::default() };
         let (producer, is_cut) = (self.client.producer(options), self.is_cut.clone());
         let transfers = async {
             producer.init_transactions().await?;
