@@ -23,15 +23,24 @@ enum Id {
     Generated,
     /// Another instance may have the same one.
     Configured {
-        was_fenced: bool,
+        fenced_at: Option<Instant>,
     },
+}
+
+impl Id {
+    /// Two instances with one id would fence each other forever. A timeout or a delayed request fences a producer too, so
+    /// only a repetition within the transaction's `timeout` counts.
+    fn has_rival_after_fencing(&mut self, now: Instant, timeout: Duration) -> bool {
+        let Id::Configured { fenced_at } = self else { return false };
+        fenced_at.replace(now).is_some_and(|before| now - before < timeout)
+    }
 }
 
 #[derive(Clone, Copy)]
 enum Phase {
     Idle,
-    Open { since: Instant },
-    Committing { since: Instant },
+    Open,
+    Committing,
 }
 
 /// What became of a transaction that has failed.
@@ -50,7 +59,7 @@ impl Transactions {
             let why = format!("the commit interval must be below transaction.timeout.ms ({} ms)", timeout.as_millis());
             return Err(Error::BadOption(why));
         }
-        let id = if options.transactional_id.is_some() { Id::Configured { was_fenced: false } } else { Id::Generated };
+        let id = if options.transactional_id.is_some() { Id::Configured { fenced_at: None } } else { Id::Generated };
         options.transactional_id.get_or_insert_with(|| format!("{group}-{:016x}", seed()).into());
         options.idempotent = true;
         let producer = Producer::new(config.clone())?;
@@ -62,13 +71,12 @@ impl Transactions {
     }
 
     /// A transaction begins only with its first output, so that a slow handler does not use up its timeout.
-    fn begin(&mut self) -> Result<Instant, Error> {
+    fn begin(&mut self) -> Result<(), Error> {
         match self.phase {
-            Phase::Open { since } | Phase::Committing { since } => Ok(since),
+            Phase::Open | Phase::Committing => Ok(()),
             Phase::Idle => {
-                let since = Instant::now();
-                self.phase = Phase::Open { since };
-                self.producer.begin_transaction().map(|()| since)
+                self.phase = Phase::Open;
+                self.producer.begin_transaction()
             }
         }
     }
@@ -87,10 +95,10 @@ impl Transactions {
         if offsets.is_empty() && matches!(self.phase, Phase::Idle) {
             return Ok(());
         }
-        let since = self.begin()?;
+        self.begin()?;
         let offsets = offsets.into_iter().map(|(partition, offset)| (partition, offset.into())).collect();
         self.producer.send_offsets_to_transaction(offsets, member).await?;
-        self.phase = Phase::Committing { since };
+        self.phase = Phase::Committing;
         until_answered(|| self.producer.commit_transaction()).await?;
         self.phase = Phase::Idle;
         Ok(())
@@ -98,28 +106,20 @@ impl Transactions {
 
     /// Ends the open transaction, if necessary by fencing its producer with a new one.
     pub(super) async fn abort(&mut self) -> Result<Outcome, Error> {
-        let (since, outcome) = match std::mem::replace(&mut self.phase, Phase::Idle) {
+        let outcome = match std::mem::replace(&mut self.phase, Phase::Idle) {
             Phase::Idle => return Ok(Outcome::Aborted),
-            Phase::Open { since } => (since, Outcome::Aborted),
-            Phase::Committing { since } => (since, Outcome::Unknown),
+            Phase::Open => Outcome::Aborted,
+            Phase::Committing => Outcome::Unknown,
         };
         let Err(error) = until_answered(|| self.producer.abort_transaction()).await else {
             return Ok(Outcome::Aborted);
         };
-        if !is_recoverable(&error) || self.has_rival(&error, since) {
+        let is_fenced = error.code() == Some(ErrorCode::PRODUCER_FENCED);
+        if !is_recoverable(&error) || is_fenced && self.id.has_rival_after_fencing(Instant::now(), self.timeout) {
             return Err(error);
         }
         self.producer = Producer::new(self.config.clone())?;
         self.init().await.map(|()| outcome)
-    }
-
-    /// Two instances with one id would fence each other forever. A timeout or a delayed request fences a producer too, so
-    /// only a repetition within the timeout counts.
-    fn has_rival(&mut self, error: &Error, open_since: Instant) -> bool {
-        let Id::Configured { was_fenced } = &mut self.id else { return false };
-        error.code() == Some(ErrorCode::PRODUCER_FENCED)
-            && std::mem::replace(was_fenced, true)
-            && open_since.elapsed() < self.timeout
     }
 
     pub(super) async fn close_within(self, timeout: Duration) {
@@ -165,5 +165,20 @@ pub(super) fn is_recoverable(error: &Error) -> bool {
             | ErrorCode::FENCED_INSTANCE_ID,
         ) => true,
         Some(code) => error.is_rebalance() || ApiError { code, message: None }.is_retriable(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_configured_id_that_is_fenced_twice_within_the_timeout_has_a_rival() {
+        let (start, timeout) = (Instant::now(), Duration::from_secs(60));
+        for (mut id, is_configured) in [(Id::Configured { fenced_at: None }, true), (Id::Generated, false)] {
+            let found =
+                [0, 60, 86_400, 86_401].map(|it| id.has_rival_after_fencing(start + Duration::from_secs(it), timeout));
+            assert_eq!(found, [false, false, false, is_configured]);
+        }
     }
 }
