@@ -180,7 +180,12 @@ async fn park(records: &[ConsumedRecord]) {
     let held = if app().plan.is("api", "process") && !is_blocking { &[] } else { records };
     event!("parked{}", String::from_iter(held.iter().map(|record| format!(" {}", id(record)))));
     let resumed = app().commanded(|command| !command.is_empty());
-    if is_blocking { blocking::wait(resumed) } else { resumed.await }
+    if is_blocking {
+        return blocking::wait(resumed);
+    }
+    resumed.await;
+    // SIGSTOP can fall between the client's check of ownership and its poll of this handler. The next poll has no excuse.
+    sleep(1).await;
 }
 
 fn id(record: &ConsumedRecord) -> i64 {
