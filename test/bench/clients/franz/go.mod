@@ -2,7 +2,10 @@ module franz
 
 go 1.27
 
-require github.com/twmb/franz-go v1.22.6
+require (
+	github.com/twmb/avro v1.12.1
+	github.com/twmb/franz-go v1.22.6
+)
 
 require (
 	github.com/klauspost/compress v1.21.1 // indirect
