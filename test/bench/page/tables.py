@@ -40,8 +40,16 @@ IDLE = rows(
     "kill -9 to next ack, ms",
 )
 HEALING = rows("e2e-1k-healing", "p99 before, ms", "p99 while healing, ms", "copied, MB/s")
-CLIENT_LOADS = {"clients-100b": "100 B", "clients-100b-zstd": "100 B with zstd", "clients-1k": "1 KiB"}
-CLIENT_MODES = ("produce", "consume")
+CLIENT_LOADS = {
+    "clients-100b": "100 B",
+    "clients-100b-zstd": "100 B with zstd",
+    "clients-1k": "1 KiB",
+    "clients-lz4": "350 B with lz4",
+    "clients-avro": "Avro with 180 B of text",
+    "clients-process": "450 B",
+    "clients-exactly-once": "600 B",
+}
+CLIENT_MODES = ("produce", "consume", "process", "exactly-once")
 CLIENT_MEASUREMENTS = ("records/s", "CPU, s/GB")
 
 
@@ -136,6 +144,7 @@ def clients(saved: Saved) -> str:
     body = (
         [f"{mode.capitalize()} {load}", *(cell(scenario, mode, client) for client in TUNING)]
         for mode, (scenario, load) in product(CLIENT_MODES, CLIENT_LOADS.items())
+        if client_value(saved, scenario, mode, "vltava-client", "records/s")
     )
     return table(["Load", *TUNING], body)
 

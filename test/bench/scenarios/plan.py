@@ -37,6 +37,10 @@ PAGE = {
     "clients-100b": Rounds(1),
     "clients-100b-zstd": Rounds(1),
     "clients-1k": Rounds(1),
+    "clients-lz4": Rounds(1),
+    "clients-avro": Rounds(1),
+    "clients-process": Rounds(1),
+    "clients-exactly-once": Rounds(1),
 }
 # Three JVMs on one core cannot sustain these rates.
 NOT_ON_KAFKA = {"fleet-busy", "fleet-busy-tls", "fleet-busy-sessionless", "fleet-steady"}

@@ -14,9 +14,13 @@ from scenarios import throughput
 PORT_STEP = 8989
 
 
-def register(trial: Trial, subject: str) -> int:
-    url = f"http://127.0.0.1:{trial.cluster.nodes[0].port + PORT_STEP}/subjects/{subject}/versions"
-    body = json.dumps({"schema": '"bytes"'}).encode()
+def registry_url(trial: Trial) -> str:
+    return f"http://127.0.0.1:{trial.cluster.nodes[0].port + PORT_STEP}"
+
+
+def register(trial: Trial, subject: str, schema: str = '"bytes"') -> int:
+    url = f"{registry_url(trial)}/subjects/{subject}/versions"
+    body = json.dumps({"schema": schema}).encode()
     request = urllib.request.Request(url, body, {"Content-Type": "application/json"})
     with urllib.request.build_opener(urllib.request.ProxyHandler({})).open(request, timeout=30) as response:
         return int(json.load(response)["id"])

@@ -15,15 +15,20 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
+const commitInterval = 100 * time.Millisecond
+
 var (
 	_           = flag.String("client", "franz-go", "ignored")
 	bootstrap   = flag.String("bootstrap", "", "HOST:PORT")
-	mode        = flag.String("mode", "produce", "produce or consume")
+	mode        = flag.String("mode", "produce", "produce, consume, produce-avro, consume-avro, process or exactly-once")
 	topic       = flag.String("topic", "bench", "an existing topic")
+	name        = flag.String("name", "bench-output", "the group, transactional id and output topic")
 	partitions  = flag.Int("partitions", 16, "the topic's partitions")
 	records     = flag.Int("records", 1_000_000, "the number of records")
 	recordBytes = flag.Int("record-bytes", 100, "the size of each value")
-	codec       = flag.String("codec", "none", "none or zstd")
+	codec       = flag.String("codec", "none", "none, lz4 or zstd")
+	_           = flag.String("registry", "", "ignored")
+	schemaID    = flag.Int("schema-id", 1, "the id of order.avsc")
 	settings    = flag.String("settings", "", "NAME=VALUE,..: options of kgo, or GOGC")
 )
 
@@ -32,9 +37,18 @@ func main() {
 	options := append(tuning(), kgo.SeedBrokers(*bootstrap))
 	switch *mode {
 	case "produce":
-		produce(options)
+		values := values()
+		produce(options, func(number int) []byte { return values[number%len(values)] })
 	case "consume":
-		measure(func() { consume(options) })
+		measure(func() { consume(options, func(value []byte) int { return len(value) }) })
+	case "produce-avro":
+		produce(options, orderEncoder())
+	case "consume-avro":
+		measure(func() { consume(options, orderDecoder()) })
+	case "process":
+		process(options)
+	case "exactly-once":
+		exactlyOnce(options)
 	default:
 		log.Fatalf("unknown mode %q", *mode)
 	}
@@ -66,24 +80,23 @@ func tuning() (options []kgo.Opt) {
 }
 
 // The client is idempotent and uses acks=all by default.
-func produce(options []kgo.Opt) {
-	compression, known := map[string]kgo.CompressionCodec{"none": kgo.NoCompression(), "zstd": kgo.ZstdCompression()}[*codec]
+func produce(options []kgo.Opt, value func(number int) []byte) {
+	compression, known := map[string]kgo.CompressionCodec{"none": kgo.NoCompression(), "lz4": kgo.Lz4Compression(), "zstd": kgo.ZstdCompression()}[*codec]
 	if !known {
 		log.Fatalf("unknown codec %q", *codec)
 	}
 	client, err := kgo.NewClient(append(options, kgo.ProducerBatchCompression(compression))...)
 	check(err)
-	values := values()
 	delivered := func(_ *kgo.Record, err error) { check(err) }
 	measure(func() {
 		for number := range *records {
-			client.Produce(context.Background(), &kgo.Record{Topic: *topic, Value: values[number%len(values)]}, delivered)
+			client.Produce(context.Background(), &kgo.Record{Topic: *topic, Value: value(number)}, delivered)
 		}
 		check(client.Flush(context.Background()))
 	})
 }
 
-func consume(options []kgo.Opt) {
+func consume(options []kgo.Opt, size func(value []byte) int) {
 	offsets := map[int32]kgo.Offset{}
 	for partition := range int32(*partitions) {
 		offsets[partition] = kgo.NewOffset().At(0)
@@ -96,9 +109,70 @@ func consume(options []kgo.Opt) {
 		check(fetches.Err())
 		fetches.EachRecord(func(record *kgo.Record) {
 			seen++
-			bytes += len(record.Value)
+			bytes += size(record.Value)
 		})
 	}
+	checkBytes(bytes)
+}
+
+// The client has no concurrent processing, so this is its serial at-least-once loop.
+func process(options []kgo.Opt) {
+	client, err := kgo.NewClient(append(options, kgo.ConsumerGroup(*name), kgo.ConsumeTopics(*topic))...)
+	check(err)
+	eachPoll(client, func(_ kgo.Fetches, isLast bool) {
+		if isLast {
+			check(client.CommitUncommittedOffsets(context.Background()))
+		}
+	})
+}
+
+func exactlyOnce(options []kgo.Opt) {
+	session, err := kgo.NewGroupTransactSession(append(options,
+		kgo.ConsumerGroup(*name), kgo.ConsumeTopics(*topic), kgo.FetchIsolationLevel(kgo.ReadCommitted()),
+		kgo.TransactionalID(*name), kgo.ProducerBatchCompression(kgo.NoCompression()))...)
+	check(err)
+	delivered := func(_ *kgo.Record, err error) { check(err) }
+	var began time.Time
+	eachPoll(session.Client(), func(fetches kgo.Fetches, isLast bool) {
+		if began.IsZero() {
+			check(session.Begin())
+			began = time.Now()
+		}
+		fetches.EachRecord(func(record *kgo.Record) {
+			session.Produce(context.Background(), &kgo.Record{Topic: *name, Key: record.Key, Value: record.Value}, delivered)
+		})
+		if isLast || time.Since(began) >= commitInterval {
+			committed, err := session.End(context.Background(), kgo.TryCommit)
+			check(err)
+			if !committed {
+				log.Fatal("the transaction was aborted")
+			}
+			began = time.Time{}
+		}
+	})
+}
+
+// Measures from the first records, which follow the rebalance.
+func eachPoll(client *kgo.Client, handle func(fetches kgo.Fetches, isLast bool)) {
+	fetches, seen, bytes := client.PollFetches(context.Background()), 0, 0
+	measure(func() {
+		for {
+			check(fetches.Err())
+			fetches.EachRecord(func(record *kgo.Record) {
+				seen++
+				bytes += len(record.Value)
+			})
+			handle(fetches, seen >= *records)
+			if seen >= *records {
+				return
+			}
+			fetches = client.PollFetches(context.Background())
+		}
+	})
+	checkBytes(bytes)
+}
+
+func checkBytes(bytes int) {
 	if expected := *records * *recordBytes; bytes != expected {
 		log.Fatalf("received %d bytes, expected %d", bytes, expected)
 	}

@@ -3,22 +3,31 @@
 //! `scenarios/clients.py` runs it for each client in turn against the same broker.
 
 mod confluent;
+mod order;
 mod ours;
 mod rdkafka;
 
 use confluent_kafka::consumer::KafkaConsumer;
 use std::process::ExitCode;
 use std::str::FromStr;
-use std::time::Instant;
+use std::time::{Duration, Instant};
+
+/// How long a transaction of the exactly-once workload collects output.
+const COMMIT_INTERVAL: Duration = Duration::from_millis(100);
 
 /// The workload, which is the same for each client.
 pub struct Load {
     pub bootstrap: String,
     pub topic: String,
+    /// The group and transactional id of the workloads that need them, and the output topic of exactly-once.
+    pub name: String,
     pub partitions: i32,
     pub records: u64,
     pub record_bytes: usize,
     pub codec: String,
+    /// The registry that our client uses, and the id that it has for the other clients' records.
+    pub registry: String,
+    pub schema_id: u32,
     /// The number of consumers in the memory measurement.
     pub consumers: usize,
     /// The client's tuning, under its own setting names.
@@ -47,8 +56,22 @@ impl Load {
         self.with_settings(&named)
     }
 
+    /// Commits in the background, unless the workload overrides that.
+    pub fn member_options(&self) -> Vec<(String, String)> {
+        let named = [
+            ("bootstrap.servers", self.bootstrap.as_str()),
+            ("group.id", self.name.as_str()),
+            ("auto.offset.reset", "earliest"),
+        ];
+        self.with_settings(&named)
+    }
+
     fn with_settings(&self, named: &[(&str, &str)]) -> Vec<(String, String)> {
         named.iter().map(|&(name, value)| (name.to_owned(), value.to_owned())).chain(self.settings.clone()).collect()
+    }
+
+    pub fn bytes(&self) -> u64 {
+        self.records * self.record_bytes as u64
     }
 
     pub fn setting<T: FromStr>(&self, name: &str) -> T {
@@ -112,25 +135,40 @@ fn run(work: impl Future<Output = ()>) {
     tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime").block_on(work);
 }
 
-/// Reports the cost of the workload's records.
+/// Measures the cost of the workload's records. A group member starts it at its first record, after the rebalance.
+struct Meter {
+    cpu_seconds: f64,
+    at: Instant,
+}
+
+impl Meter {
+    fn start() -> Meter {
+        Meter { cpu_seconds: cpu_seconds(), at: Instant::now() }
+    }
+
+    fn report(&self, load: &Load) {
+        let (seconds, cpu) = (self.at.elapsed().as_secs_f64(), cpu_seconds() - self.cpu_seconds);
+        let gigabytes = load.records as f64 * load.record_bytes as f64 / 1e9;
+        println!(
+            "{{\"records_per_s\": {:.0}, \"mb_per_s\": {:.1}, \"cpu_s_per_gb\": {:.3}, \"rss_mb\": {:.1}}}",
+            load.records as f64 / seconds,
+            gigabytes * 1000.0 / seconds,
+            cpu / gigabytes,
+            resident_bytes() as f64 / 1e6
+        );
+    }
+}
+
 async fn measured(load: &Load, work: impl Future<Output = ()>) {
-    let (cpu, at) = (cpu_seconds(), Instant::now());
+    let meter = Meter::start();
     work.await;
-    let (seconds, cpu) = (at.elapsed().as_secs_f64(), cpu_seconds() - cpu);
-    let gigabytes = load.records as f64 * load.record_bytes as f64 / 1e9;
-    println!(
-        "{{\"records_per_s\": {:.0}, \"mb_per_s\": {:.1}, \"cpu_s_per_gb\": {:.3}, \"rss_mb\": {:.1}}}",
-        load.records as f64 / seconds,
-        gigabytes * 1000.0 / seconds,
-        cpu / gigabytes,
-        resident_bytes() as f64 / 1e6
-    );
+    meter.report(load);
 }
 
 fn consume<R: Reader>(load: &Load) {
     run(measured(load, async {
         let bytes = R::open(load).await.read(load.records).await;
-        assert_eq!(bytes, load.records * load.record_bytes as u64, "every byte that was sent");
+        assert_eq!(bytes, load.bytes(), "every byte that was sent");
     }));
 }
 
@@ -161,10 +199,13 @@ fn main() -> ExitCode {
     let load = Load {
         bootstrap: get("--bootstrap", "127.0.0.1:9092"),
         topic: get("--topic", "bench"),
+        name: get("--name", "bench-output"),
         partitions: i32::try_from(number("--partitions", "16")).expect("few"),
         records: number("--records", "1000000"),
         record_bytes: usize::try_from(number("--record-bytes", "100")).expect("small"),
         codec: get("--codec", "none"),
+        registry: get("--registry", "http://127.0.0.1:18081"),
+        schema_id: u32::try_from(number("--schema-id", "1")).expect("small"),
         consumers: usize::try_from(number("--consumers", "50")).expect("few"),
         settings: (get("--settings", "").split_terminator(','))
             .map(|setting| setting.split_once('=').expect("--settings NAME=VALUE,.."))
@@ -175,7 +216,16 @@ fn main() -> ExitCode {
         ("vltava-client", "produce") => ours::produce(&load),
         ("vltava-client", "consume") => consume::<vltava_client::Consumer>(&load),
         ("vltava-client", "memory") => hold::<vltava_client::Consumer>(&load),
+        ("vltava-client", "produce-avro") => ours::produce_avro(&load),
+        ("vltava-client", "consume-avro") => consume::<ours::AvroConsumer>(&load),
+        ("vltava-client", "process") => ours::process(&load),
+        ("vltava-client", "exactly-once") => ours::exactly_once(&load),
         ("rdkafka", "produce") => rdkafka::produce(&load),
+        ("rdkafka", "produce-keyed") => rdkafka::produce_keyed(&load),
+        ("rdkafka", "produce-avro") => rdkafka::produce_avro(&load),
+        ("rdkafka", "consume-avro") => consume::<rdkafka::AvroConsumer>(&load),
+        ("rdkafka", "process") => rdkafka::process(&load),
+        ("rdkafka", "exactly-once") => rdkafka::exactly_once(&load),
         ("rdkafka", "consume") => consume::<::rdkafka::consumer::BaseConsumer>(&load),
         ("rdkafka", "memory") => hold::<::rdkafka::consumer::BaseConsumer>(&load),
         ("confluent-kafka", "produce") => confluent::produce(&load),
