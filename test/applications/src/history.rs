@@ -15,6 +15,7 @@
 //! | `hold PARTITION`, `release PARTITION` | In between, the member must get no record of the partition |
 //! | `committed PARTITION OFFSET` | The director has seen this offset |
 //! | `rewind`, `killed` | What the member began may repeat, from the committed offsets |
+//! | `unclosed` | Its `close` failed, which excuses nothing |
 //! | `parked ID...` | The member waits for the director. It holds these records, which its client cannot take back |
 //! | `replaced MEMBER` | Others have handled and committed all input so far |
 //! | `disturbed` | Requests or sessions may have been lost, through no fault of the client |

@@ -247,6 +247,14 @@ impl Consumer {
         self.poll_up_to(now, usize::MAX)
     }
 
+    /// Gives up the partitions if the session has expired, as `poll` does. For a caller that cannot poll yet, and may have
+    /// been suspended since the last timer.
+    pub fn check_session(&mut self, now: Now) {
+        if self.group.as_ref().is_some_and(|group| group.has_expired(now.at)) {
+            self.drive(now);
+        }
+    }
+
     /// Like `poll`, with at most `records_max` records.
     pub fn poll_up_to(&mut self, now: Now, records_max: usize) -> Vec<PartitionRecords> {
         let mut room = if self.is_split() { 0 } else { self.poll_records_max.min(records_max) };

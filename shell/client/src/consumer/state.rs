@@ -164,7 +164,12 @@ impl ConsumerState {
     /// The engine's poll never stays open, because a pending future may never be polled again. A waiting call is woken
     /// at intervals instead, and the application counts as polling only while it responds.
     pub(super) fn poll_engine(&mut self, now: Now, records_max: usize) -> Vec<PartitionRecords> {
-        let polled = if self.events.is_empty() { self.engine.poll_up_to(now, records_max) } else { Vec::new() };
+        let polled = if self.events.is_empty() {
+            self.engine.poll_up_to(now, records_max)
+        } else {
+            self.engine.check_session(now);
+            Vec::new()
+        };
         self.engine.end_poll(now);
         self.take_events();
         polled

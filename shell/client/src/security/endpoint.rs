@@ -157,7 +157,7 @@ impl Endpoint {
 
 /// `expires_in` is optional (RFC 6749), and some providers send it as a string. It is preferred to the `exp` of a JWT,
 /// because it does not depend on this machine's clock.
-fn lifetime(expires_in: &Value, token: &str, now: SystemTime) -> Duration {
+pub(crate) fn lifetime(expires_in: &Value, token: &str, now: SystemTime) -> Duration {
     let until_exp = || {
         let claims = Base64UrlUnpadded::decode_vec(token.split('.').nth(1)?.trim_end_matches('=')).ok()?;
         let exp = seconds(&serde_json::from_slice::<Value>(&claims).ok()?["exp"])?;

@@ -4,7 +4,7 @@
 pub mod certificate;
 mod credentials;
 #[cfg(feature = "oauth")]
-mod endpoint;
+pub(crate) mod endpoint;
 mod isolated_supplier;
 pub mod jaas;
 pub mod kerberos;

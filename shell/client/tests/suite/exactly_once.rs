@@ -237,7 +237,14 @@ fn lost_responses_neither_repeat_nor_skip_output() {
         producer.redirect(advertised, proxy);
         let processor = ExactlyOnceProcessor::new(consumer, producer).commit_interval(Duration::ZERO);
         let handler = async |_, record| copy(&pipeline.output, record);
-        processor.shutdown(pipeline.until_committed(60)).process([topic()], handler).await.expect("it shuts down");
+        // Each transaction has a deadline of its own.
+        let progress = async {
+            for offset in 1..=60 {
+                let is_reached = |all: BTreeMap<_, _>| all.get(&topic_partition(0)) >= Some(&Offset(offset));
+                eventually(|| async { pipeline.client.committed_offsets(readers()).await.is_ok_and(is_reached) }).await;
+            }
+        };
+        processor.shutdown(progress).process([topic()], handler).await.expect("it shuts down");
         assert_eq!(pipeline.output().await?, Vec::from_iter(0..60));
         assert!(responses.load(Relaxed) > 11, "no connection was cut");
         Ok(())

@@ -59,7 +59,13 @@ async fn session() -> Result<(), Error> {
         _ => serial(&consumer).await?,
     }
     if app().member != 1 || !app().plan.is("ending", "drop") {
-        report_close(consumer.close().await);
+        match consumer.close().await {
+            // `process` has committed before it returned, so this excuses no repeat.
+            Err(error) if error.is_rebalance() && ["restart", "rebalance"].contains(&app().plan.get("fault")) => {
+                event!("unclosed {error}");
+            }
+            result => report_close(result),
+        }
     }
     Ok(())
 }

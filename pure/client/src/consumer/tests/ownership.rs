@@ -259,3 +259,13 @@ fn merged_commits_fail_only_for_their_own_partitions() {
     });
     assert_eq!(Vec::from_iter(results), [false, false, false, false, false, true, false]);
 }
+
+#[test]
+fn a_paused_process_learns_of_its_loss_without_a_poll() {
+    let mut fake = reading(member(Assignor::Range));
+    fake.engine.check_session(fake.now());
+    assert!(!has_lost(&mut fake));
+    fake.now += 45_000;
+    fake.engine.check_session(fake.now());
+    assert!(has_lost(&mut fake));
+}

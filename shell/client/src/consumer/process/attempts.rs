@@ -7,6 +7,7 @@ use crate::io_thread::IoThread;
 use crate::panics;
 use crate::telemetry::ProcessSpan;
 use client::{ConsumedRecord, Text, TopicPartition};
+use std::fmt;
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,6 +16,18 @@ use tokio::sync::{Semaphore, SemaphorePermit};
 type HandlerError = Box<dyn std::error::Error + Send + Sync>;
 pub(crate) type Handler<'a> =
     Box<dyn Fn(TopicPartition, &[ConsumedRecord]) -> Task<'a, Result<(), HandlerError>> + Send + Sync + 'a>;
+
+/// A deserializer has failed without finding the record invalid. The handler was not called, so that is no attempt.
+#[derive(Debug)]
+pub(super) struct Undecided(pub Error);
+
+impl fmt::Display for Undecided {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.0.fmt(f)
+    }
+}
+
+impl std::error::Error for Undecided {}
 
 pub(crate) fn boxed<'a, F, E>(
     handler: impl Fn(TopicPartition, &[ConsumedRecord]) -> F + Send + Sync + 'a,
@@ -160,13 +173,24 @@ impl<'h, 'o> Attempts<'h, 'o> {
         record: &ConsumedRecord,
         mut first_error: Option<HandlerError>,
     ) -> Result<bool, Box<FailedRecord>> {
-        let mut attempts = 0_u32;
+        let (mut attempts, mut undecided) = (0_u32, 0_u32);
         loop {
             let result = match first_error.take() {
                 Some(error) => Err(error),
                 None => self.call_handler(partition, std::slice::from_ref(record)).await,
             };
             let Err(error) = result else { return Ok(false) };
+            if error.is::<Undecided>() {
+                tracing::warn!(
+                    "failed to deserialize {}-{} at offset {}: {error}",
+                    partition.0,
+                    partition.1,
+                    record.offset
+                );
+                undecided = undecided.saturating_add(1);
+                self.back_off(slot, undecided).await;
+                continue;
+            }
             attempts = attempts.saturating_add(1);
             let failed =
                 FailedRecord { partition: partition.clone(), record: record.clone(), error: error.into(), attempts };

@@ -30,9 +30,11 @@ use workers::{Phase, Workers};
 const COMMIT_INTERVAL_MS: u64 = 5000;
 /// How long a commit is retried. With the default drain timeout, a shutdown then fits Kubernetes' grace period.
 pub(crate) const COMMIT_TIMEOUT: Duration = Duration::from_secs(8);
-/// No handler is polled longer than this after a check that its partition is still owned. When a suspended program
-/// resumes, its handlers could otherwise run before the I/O thread notices that the session has expired.
+/// How often running handlers have their partitions checked. When a suspended program resumes, its handlers could
+/// otherwise run before the I/O thread notices that the session has expired.
 const OWNERSHIP_CHECK_INTERVAL: Duration = Duration::from_millis(20);
+/// No handler is polled after an older check, as when the program was suspended during it. A check itself takes far less.
+const OWNERSHIP_CHECK_AGE_MAX: Duration = Duration::from_millis(500);
 
 impl Consumer {
     /// Calls `handler` for each record, concurrently, until the [shutdown signal](ProcessOptions::shutdown). It replaces
@@ -219,7 +221,8 @@ impl<'a> Processor<'a> {
         }
         self.poll_commit(context);
         self.start_handlers()?;
-        if self.poll_handlers(context)? || self.needs_update {
+        let is_check_stale = self.updated_at.elapsed() >= OWNERSHIP_CHECK_AGE_MAX;
+        if is_check_stale || self.poll_handlers(context)? || self.needs_update {
             context.waker().wake_by_ref();
         }
         Poll::Pending
@@ -235,6 +238,8 @@ impl<'a> Processor<'a> {
         let listener_step = state.listener_step();
         if listener_step.is_none() {
             state.poll_engine(now, 0);
+        } else {
+            state.engine.check_session(now);
         }
         let over = self.scheduler.update(&mut state.engine, now.at, is_stopping);
         let drain_deadline = self.scheduler.drain_deadline();

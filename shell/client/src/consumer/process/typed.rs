@@ -1,24 +1,12 @@
-//! Concurrent processing of typed records: an adapter around the handler and the failure policy.
+//! Concurrent processing of typed records: an adapter around the handler.
 
-use super::{FailureAction, ProcessError, ProcessOptions};
+use super::attempts::Undecided;
+use super::{ProcessError, ProcessOptions};
 use crate::error::Error;
 use crate::serial::{TypedConsumer, TypedRecord};
-use std::fmt;
 use std::time::Duration;
 
 type BoxError = Box<dyn std::error::Error + Send + Sync>;
-
-/// A deserializer has failed without finding the record invalid.
-#[derive(Debug)]
-struct Undecided(Error);
-
-impl fmt::Display for Undecided {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.0.fmt(f)
-    }
-}
-
-impl std::error::Error for Undecided {}
 
 impl<K: Send + 'static, V: Send + 'static> TypedConsumer<K, V> {
     /// As [`Consumer::process`](crate::Consumer::process), with typed records.
@@ -31,18 +19,13 @@ impl<K: Send + 'static, V: Send + 'static> TypedConsumer<K, V> {
     /// The same as [`Consumer::process`](crate::Consumer::process).
     pub async fn process<F, E>(
         &self,
-        mut options: ProcessOptions<'_>,
+        options: ProcessOptions<'_>,
         handler: impl Fn(TypedRecord<K, V>) -> F + Send + Sync,
     ) -> Result<(), ProcessError>
     where
         F: Future<Output = Result<(), E>> + Send,
         E: Into<BoxError>,
     {
-        let policy = options.retries.policy;
-        options.retries.policy = Box::new(move |failed| match failed.error.is::<Undecided>() {
-            true => Box::pin(std::future::ready(FailureAction::Retry)),
-            false => policy(failed),
-        });
         // The timeout of the whole attempt would reach the policy as a failure of the handler.
         let limit = Duration::from_millis(self.consumer.shared.with(|state, _| state.poll_interval_ms)? / 2);
         let problem = "a deserializer took half of max.poll.interval.ms";

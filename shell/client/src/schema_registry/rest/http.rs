@@ -5,12 +5,13 @@ use super::settings::{Settings, Url};
 use super::tls::Tls;
 use super::transport::{LocalFuture, Request, Response, Transport, TransportError};
 use crate::http::Connection;
+use crate::security::endpoint::lifetime;
 use hyper::Method;
 use hyper::header::{AUTHORIZATION, HeaderValue};
 use serde_json::Value;
 use std::cell::{Cell, RefCell};
 use std::io::ErrorKind;
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 use tokio::net::TcpStream;
 use tokio::time::{Instant, sleep, timeout};
 
@@ -181,7 +182,7 @@ impl HttpTransport {
         let body: Value = serde_json::from_slice(response.body()).unwrap_or_default();
         let token = body["access_token"].as_str().ok_or("the response has no access_token")?;
         // As in Kafka, a token is renewed after 80% of its lifetime.
-        let lifetime = Duration::from_secs(body["expires_in"].as_u64().unwrap_or(0).min(86_400));
+        let lifetime = lifetime(&body["expires_in"], token, SystemTime::now());
         Ok((authorization::header("Bearer", token)?, requested_at + lifetime * 4 / 5))
     }
 }

@@ -125,6 +125,31 @@ fn a_policy_that_skips_everything_skips_nothing_during_an_outage() {
     });
 }
 
+#[test]
+fn an_outage_uses_up_none_of_the_retries_of_a_record() {
+    with_registry(async |fixture| {
+        let typed = gauges(&fixture).await?;
+        let calls = &Mutex::new(Vec::new());
+        fixture.set(Mode::Refusing(403));
+        let before = fixture.count(LOOKUP);
+        let outage = async {
+            until(|| fixture.count(LOOKUP) >= before + 3).await;
+            fixture.set(Mode::Up);
+            until(|| calls.lock().expect("no panic").contains(&Some(new(2)))).await;
+        };
+        let backoff = Duration::from_millis(1);
+        let options = ProcessOptions::new(4).retries(1).backoff(backoff, backoff).shutdown(outage);
+        let fails_once = async |record: serial::TypedRecord<_, _>| {
+            let mut calls = calls.lock().expect("no panic");
+            calls.push(record.value);
+            if calls.len() == 1 { Err("the database is busy") } else { Ok(()) }
+        };
+        typed.process(options.on_failure(async |_| FailureAction::Skip), fails_once).await.expect("it stops");
+        assert_eq!(*calls.lock().expect("no panic"), [0, 0, 1, 2].map(|cm| Some(new(cm))));
+        Ok(())
+    });
+}
+
 /// Reads the first header, and is never ready at once.
 struct Header;
 
