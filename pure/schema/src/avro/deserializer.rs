@@ -1,6 +1,6 @@
 //! Reads the binary encoding into a Rust type, through serde, within the limits of the validator.
 
-use super::fault::{Fault, fault};
+use super::fault::{Excerpt, Fault, fault};
 use super::model::{Field, Kind, Logical, Primitive, Schema, Type, TypeId};
 use super::validator::{Validator, descend};
 use crate::frame::Uuid;
@@ -299,9 +299,22 @@ impl<'de> de::EnumAccess<'de> for Variant<'_, 'de> {
 impl<'de> de::VariantAccess<'de> for Variant<'_, 'de> {
     type Error = Fault;
 
-    /// It may be the variant with `#[serde(other)]`, which stands for a branch of any type.
+    /// It may be the variant with `#[serde(other)]`, which stands for a branch of any type. One that has the name of a
+    /// string or an enum must not stand for the values that name the other variants.
     fn unit_variant(self) -> Result<(), Fault> {
-        de::IgnoredAny::deserialize(self.value).map(drop)
+        let Variant { name, mut value } = self;
+        let text = match &value.narrow()?.kind {
+            Kind::Primitive(Primitive::String) => value.input.reader.string()?,
+            Kind::Enum(enumeration) => value.input.reader.symbol(enumeration)?,
+            _ => return de::IgnoredAny::deserialize(value).map(drop),
+        };
+        if text == name {
+            return Ok(());
+        }
+        Err(fault!(
+            "the variant {name} has the name of the Avro type, and cannot hold \"{}\": use a String",
+            Excerpt(text)
+        ))
     }
 
     fn newtype_variant_seed<S: DeserializeSeed<'de>>(self, seed: S) -> Result<S::Value, Fault> {

@@ -206,3 +206,17 @@ fn a_payload_is_resolved_to_the_readers_schema() {
     refused(resolve(MILLIS, &MILLIS.replace("millis", "micros"), "1"), "another unit or scale");
     refused(resolve(CENTS, &CENTS.replace('2', "3"), "1"), "another unit or scale");
 }
+
+#[test]
+fn a_unit_variant_with_the_name_of_the_type_does_not_replace_other_values() {
+    #[derive(Debug, PartialEq, Serialize, Deserialize)]
+    enum Tag {
+        String,
+        Suit,
+        Clubs,
+    }
+    check(r#""string""#, Tag::String, r#""String""#);
+    for text in [r#""string""#, r#"["null","string"]"#, SUIT] {
+        refused(read::<Option<Tag>>(text, None, &write(text, &Tag::Clubs).unwrap()), r#"cannot hold "Clubs""#);
+    }
+}
