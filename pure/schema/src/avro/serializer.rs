@@ -446,6 +446,19 @@ impl Fields<'_> {
         Ok(())
     }
 
+    /// serde does not say what it has left out. That is usually a `None`, which must not become another value.
+    fn check_skipped(&self, name: &str) -> Result<(), Fault> {
+        let schema = self.outer.schema;
+        if let Some(field) = self.record.positions.get(name).map(|&position| &self.record.fields[position])
+            && field.default.as_deref().is_some_and(|default| default != "null")
+            && let Kind::Union(branches) = &schema[field.type_id].kind
+            && branches.iter().any(|&branch| matches!(schema[branch].kind, Kind::Primitive(Primitive::Null)))
+        {
+            return Err(fault!("it could be null or its default: remove skip_serializing_if").in_field(name));
+        }
+        Ok(())
+    }
+
     /// Without a default it is null, because serde may have left out a `None`.
     fn absent(&mut self, field: &Field) -> Result<(), Fault> {
         let schema = self.outer.schema;
@@ -507,6 +520,13 @@ macro_rules! structs {
                 match self {
                     Members::Record(fields) => fields.push(fields.position(name)?, value),
                     Members::Map(_) => ser::SerializeMap::serialize_entry(self, name, value),
+                }
+            }
+
+            fn skip_field(&mut self, name: &'static str) -> Result<(), Fault> {
+                match self {
+                    Members::Record(fields) => fields.check_skipped(name),
+                    Members::Map(_) => Ok(()),
                 }
             }
 

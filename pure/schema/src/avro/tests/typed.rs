@@ -220,3 +220,15 @@ fn a_unit_variant_with_the_name_of_the_type_does_not_replace_other_values() {
         refused(read::<Option<Tag>>(text, None, &write(text, &Tag::Clubs).unwrap()), r#"cannot hold "Clubs""#);
     }
 }
+
+#[test]
+fn a_skipped_none_does_not_become_another_default() {
+    #[derive(Debug, PartialEq, Serialize, Deserialize)]
+    struct Sparse {
+        #[serde(skip_serializing_if = "Option::is_none")]
+        note: Option<String>,
+    }
+    check(&record("R", &[r#"note: ["null","string"], "default": null"#]), Sparse { note: None }, r#"{"note":null}"#);
+    let text = record("R", &[r#"note: ["string","null"], "default": "n""#]);
+    refused(write(&text, &Sparse { note: None }), "field 'note': it could be null or its default");
+}
