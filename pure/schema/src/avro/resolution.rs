@@ -255,15 +255,12 @@ impl<'a> Resolver<'a> {
         Ok(index.and_then(|index| choices.get(index)).expect("the payload is valid"))
     }
 
-    #[expect(clippy::cast_possible_truncation, reason = "Avro's promotion to a float rounds")]
     fn promote(&mut self, from: Primitive, to: Primitive) -> Result<(), Fault> {
-        let number = match from {
-            Primitive::Float => f64::from(f32::from_le_bytes(self.input.reader.array()?)),
-            _ => self.input.reader.long()? as f64,
-        };
-        match to {
-            Primitive::Float => self.out.extend((number as f32).to_le_bytes()),
-            _ => self.out.extend(number.to_le_bytes()),
+        let reader = &mut self.input.reader;
+        match (from, to) {
+            (Primitive::Float, _) => self.out.extend(f64::from(f32::from_le_bytes(reader.array()?)).to_le_bytes()),
+            (_, Primitive::Float) => self.out.extend((reader.long()? as f32).to_le_bytes()),
+            _ => self.out.extend((reader.long()? as f64).to_le_bytes()),
         }
         Ok(())
     }

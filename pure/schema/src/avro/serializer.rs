@@ -74,7 +74,6 @@ impl<'a> Serializer<'a> {
 
     /// `own` is the type that a union prefers.
     #[inline]
-    #[expect(clippy::cast_possible_truncation, reason = "Avro's promotion to a float rounds")]
     fn integer(mut self, number: i64, own: Primitive) -> Result<(), Fault> {
         self.choose(format_args!("the integer {number}"), |branch| match branch.kind {
             Kind::Primitive(Primitive::Int) if i32::try_from(number).is_err() => None,
@@ -86,7 +85,7 @@ impl<'a> Serializer<'a> {
         })?;
         match self.target.kind {
             Kind::Primitive(Primitive::Double) => self.out.extend((number as f64).to_le_bytes()),
-            Kind::Primitive(Primitive::Float) => self.out.extend((number as f64 as f32).to_le_bytes()),
+            Kind::Primitive(Primitive::Float) => self.out.extend((number as f32).to_le_bytes()),
             _ => write_long(number, self.out),
         }
         Ok(())

@@ -232,3 +232,12 @@ fn a_skipped_none_does_not_become_another_default() {
     let text = record("R", &[r#"note: ["string","null"], "default": "n""#]);
     refused(write(&text, &Sparse { note: None }), "field 'note': it could be null or its default");
 }
+
+#[test]
+fn a_long_becomes_the_nearest_float() {
+    // As a double, it is exactly halfway between two floats.
+    let number = (1_i64 << 60) + (1 << 36) + 1;
+    let nearest = ((1_i64 << 60) + (1 << 37)) as f32;
+    assert_eq!(write(r#""float""#, &number), write(r#""float""#, &nearest));
+    assert_eq!(read(r#""long""#, Some(r#""float""#), &write(r#""long""#, &number).unwrap()), Ok(nearest));
+}
