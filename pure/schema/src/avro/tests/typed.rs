@@ -206,3 +206,38 @@ fn a_payload_is_resolved_to_the_readers_schema() {
     refused(resolve(MILLIS, &MILLIS.replace("millis", "micros"), "1"), "another unit or scale");
     refused(resolve(CENTS, &CENTS.replace('2', "3"), "1"), "another unit or scale");
 }
+
+#[test]
+fn a_unit_variant_with_the_name_of_the_type_does_not_replace_other_values() {
+    #[derive(Debug, PartialEq, Serialize, Deserialize)]
+    enum Tag {
+        String,
+        Suit,
+        Clubs,
+    }
+    check(r#""string""#, Tag::String, r#""String""#);
+    for text in [r#""string""#, r#"["null","string"]"#, SUIT] {
+        refused(read::<Option<Tag>>(text, None, &write(text, &Tag::Clubs).unwrap()), r#"cannot hold "Clubs""#);
+    }
+}
+
+#[test]
+fn a_skipped_none_does_not_become_another_default() {
+    #[derive(Debug, PartialEq, Serialize, Deserialize)]
+    struct Sparse {
+        #[serde(skip_serializing_if = "Option::is_none")]
+        note: Option<String>,
+    }
+    check(&record("R", &[r#"note: ["null","string"], "default": null"#]), Sparse { note: None }, r#"{"note":null}"#);
+    let text = record("R", &[r#"note: ["string","null"], "default": "n""#]);
+    refused(write(&text, &Sparse { note: None }), "field 'note': it could be null or its default");
+}
+
+#[test]
+fn a_long_becomes_the_nearest_float() {
+    // As a double, it is exactly halfway between two floats.
+    let number = (1_i64 << 60) + (1 << 36) + 1;
+    let nearest = ((1_i64 << 60) + (1 << 37)) as f32;
+    assert_eq!(write(r#""float""#, &number), write(r#""float""#, &nearest));
+    assert_eq!(read(r#""long""#, Some(r#""float""#), &write(r#""long""#, &number).unwrap()), Ok(nearest));
+}
