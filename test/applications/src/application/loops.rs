@@ -32,8 +32,8 @@ pub async fn run(typed: &Typed) -> Result<(), Error> {
         "partitions" => partitions(consumer).await,
         "transform" => transform(consumer).await,
         "stream" => stream(consumer).await,
-        "typed" => batches(consumer, || poll_typed(typed)).await,
-        _ => batches(consumer, || poll(consumer)).await,
+        "typed" => batches(typed, || poll_typed(typed)).await,
+        _ => batches(typed, || poll(consumer)).await,
     }
 }
 
@@ -45,16 +45,25 @@ async fn attempt<T>(call: impl Future<Output = T>) -> Option<T> {
     }
 }
 
-async fn batches<F: Future<Output = Result<Batch, Error>>>(
-    consumer: &Consumer,
-    poll: impl Fn() -> F,
-) -> Result<(), Error> {
+async fn batches<F: Future<Output = Result<Batch, Error>>>(typed: &Typed, poll: impl Fn() -> F) -> Result<(), Error> {
     while app().command().is_empty() {
         if let Some(batch) = attempt(poll()).await {
-            handle_all(consumer, batch).await?;
+            handle_all(&typed.consumer, batch).await?;
+            // Stored offsets are committed at any time, and a seek past a record gives it up. So that comes last.
+            if app().plan.is("commit", "stored") && skip_failure(typed).await {
+                // An offset that no poll returned cannot be stored.
+                event!("rewind after a seek");
+            }
         }
     }
     Ok(())
+}
+
+/// Seeks past the record that the last poll could not deserialize. Returns whether there was one.
+async fn skip_failure(typed: &Typed) -> bool {
+    let Some(failure) = typed.last_failure() else { return false };
+    report_commit(typed.consumer.seek(failure.partition, failure.record.offset.next()).await);
+    true
 }
 
 async fn poll(consumer: &Consumer) -> Result<Batch, Error> {
@@ -66,10 +75,8 @@ async fn poll_typed(typed: &Typed) -> Result<Batch, Error> {
     match typed.poll(POLL).await {
         Err(Error::Serialization(_)) => {
             let failure = typed.last_failure().expect("a record could not be deserialized");
-            report_commit(typed.consumer.seek(failure.partition.clone(), failure.record.offset.next()).await);
-            // An offset that no poll returned cannot be stored.
-            if app().plan.is("commit", "stored") {
-                event!("rewind after a seek");
+            if !app().plan.is("commit", "stored") {
+                skip_failure(typed).await;
             }
             Ok(vec![(failure.partition, failure.record)])
         }
