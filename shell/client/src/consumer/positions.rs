@@ -11,6 +11,9 @@ impl Consumer {
     /// Sets the position of an assigned partition. A seek into the last poll's records, or into those that are already
     /// fetched, needs no new fetch.
     ///
+    /// The records that a seek skips count as processed, and may be committed at once, also with stored offsets. Finish
+    /// with a record, as by writing its dead letter, before you seek past it.
+    ///
     /// # Errors
     /// [`Error::NotAssigned`] if the partition is not assigned. The other seek methods, `pause` and `resume` fail
     /// likewise.

@@ -122,9 +122,11 @@ impl ConsumerState {
                 // The engine repeats errors, also while the application does not poll.
                 event if !is_rebalance(&event) && self.events.contains(&event) => {}
                 event => {
-                    // Lost partitions need no revocation.
+                    // Lost partitions need no revocation, and their positions can no longer be corrected.
                     if matches!(event, ConsumerEvent::Lost { .. }) {
-                        self.events.retain(|event| !matches!(event, ConsumerEvent::Revoked { .. }));
+                        self.events.retain(|event| {
+                            !matches!(event, ConsumerEvent::Revoked { .. }) && mispositioned(event).is_none()
+                        });
                     }
                     self.events.push_back(event);
                 }
@@ -224,13 +226,18 @@ impl ConsumerState {
 
     /// Forgets the unreported errors at a partition's position, after that was moved.
     pub(super) fn on_seek(&mut self, moved: &TopicPartition) {
-        use ConsumerEvent::{NoOffset, Stuck, Truncated};
         self.take_events();
         self.reported_ends.remove(moved);
-        self.events.retain(|event| match event {
-            Stuck { partition, .. } | NoOffset { partition } | Truncated { partition, .. } => partition != moved,
-            _ => true,
-        });
+        self.events.retain(|event| mispositioned(event) != Some(moved));
+    }
+}
+
+/// The partition of an error that asks the application to seek.
+fn mispositioned(event: &ConsumerEvent) -> Option<&TopicPartition> {
+    use ConsumerEvent::{NoOffset, Stuck, Truncated};
+    match event {
+        Stuck { partition, .. } | NoOffset { partition } | Truncated { partition, .. } => Some(partition),
+        _ => None,
     }
 }
 

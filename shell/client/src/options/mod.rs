@@ -85,8 +85,8 @@ impl<O> From<O> for ClientConfig<O> {
 }
 
 impl ConsumerConfig {
-    /// Commits only what is passed to [`Consumer::store_offset`](crate::Consumer::store_offset), and does so in the
-    /// background. This is librdkafka's `enable.auto.offset.store=false`.
+    /// Commits only what is passed to [`Consumer::store_offset`](crate::Consumer::store_offset) or skipped by a seek, and
+    /// does so in the background. This is librdkafka's `enable.auto.offset.store=false`.
     #[must_use]
     pub fn store_offsets_manually(self) -> ConsumerConfig {
         ClientConfig { stores_offsets_manually: true, ..self }

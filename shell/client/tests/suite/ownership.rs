@@ -148,6 +148,26 @@ fn close_commits_no_record_that_may_be_unprocessed() {
 }
 
 #[test]
+fn a_lost_partition_reports_no_error_about_its_position() {
+    with_cluster(async |bootstrap| {
+        produce(&Client::connect(&bootstrap).await?, vec![record(0, "a")]).await?;
+        let consumer = member(&bootstrap, &[("auto.offset.reset", "none"), ("max.poll.interval.ms", "3000")]).await?;
+        let has_stalled = Arc::new(AtomicBool::new(false));
+        let listening = consumer.on_rebalance(async move |consumer, _| {
+            if !has_stalled.swap(true, Ordering::Relaxed) {
+                until(|| consumer.assignment().is_ok_and(|partitions| partitions.is_empty())).await;
+            }
+            // It fails only if the partitions are lost again.
+            let _ = consumer.seek_to_beginning(consumer.assignment()?).await;
+            Ok(())
+        });
+        listening.await;
+        assert_eq!(read(&consumer, 1).await?[0].offset, Offset(0));
+        Ok(())
+    });
+}
+
+#[test]
 fn close_reports_that_it_could_not_commit() {
     with_cluster(async |bootstrap| {
         produce(&Client::connect(&bootstrap).await?, vec![record(0, "a")]).await?;
